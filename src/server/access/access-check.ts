@@ -13,36 +13,46 @@ import type { EndpointPolicy } from './endpoint-policy.ts'
 import type { RuleChoice } from './rules/rule-choice.ts'
 import type { PortLookup } from './tcp-port.ts'
 
-/** The token of a request, as the keys of `proxy.auth` or of its tenant judge it. */
+/**
+ * A request's token and the result of verifying it with the `proxy.auth` keys or the tenant's keys.
+ */
 export interface ExaminedToken {
   readonly credentials: Credentials
   readonly outcome: Identity | Denied
 }
 
-/** What is asked, with all that the steps of `access-control.ts` have found out so far. */
+/** An access request plus the state that the steps in `access-control.ts` have collected so far. */
 export interface AccessCheck extends AccessRequest {
-  /** As it was received; after the step `fields`, as the service gets it. */
+  /** The request as received. After admission, the request as it is forwarded to the service. */
   request: EdgeRequest
   mount: Mount | undefined
   tenantId: string
-  /** Tells the tenant from a later one with its id. */
+  /** Distinguishes the tenant from a later tenant that is created with the same id. */
   incarnation: string | undefined
-  /** Undefined where none can be asked for: without keys and tenants, and for TLS connections. */
+  /**
+   * Undefined if no token can be required: no keys or tenants are configured, or this is a TLS
+   * passthrough connection.
+   */
   token: ExaminedToken | undefined
-  /** Why the cookie of a link does not count. It is the reply where a token is missing. */
+  /**
+   * Why the share link cookie was rejected. Used as the reply if the request then lacks a token.
+   */
   linkRefusal: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
-  /** Set for a connection of a TCP port. */
+  /** Set for connections that arrive on a TCP port. */
   port: PortLookup | undefined
   routeKey: RouteKey
   policy: EndpointPolicy
   choice: RuleChoice
-  /** Those by which the request has met its rules, in their order. */
+  /** The proofs with which the request satisfied its rules, in rule order. */
   proofs: readonly Proof[]
-  /** Who it is, also if a rule then refuses the caller. */
+  /** The authenticated caller. Set even if a rule then denies the request. */
   caller: Caller | undefined
-  /** Rules and token have admitted it. Until then it counts for no endpoint and no tenant. */
+  /**
+   * True once the rules and the token check have passed. Until then the request is not attributed
+   * to any endpoint or tenant.
+   */
   isAdmitted: boolean
-  /** Set when an open connection is judged again: the check that admitted it. */
+  /** Set when an open connection is re-evaluated: the original check that admitted it. */
   readonly opening: AccessCheck | undefined
 }
 

@@ -31,23 +31,26 @@ import { serviceRequest } from './service-request.ts'
 import { namesClients, type PortLookup, portRefusal, type TcpPort } from './tcp-port.ts'
 import { PUBLIC_NEIGHBOUR, publicNeighbour } from './public-neighbour.ts'
 
-/** A request goes on to its service, or gets a reply of Piko's own. */
+/** The result of access control: forward the request to its service, or send a local reply. */
 export type Decision =
   | {
       readonly reply?: undefined
-      /** As the service gets it. */
+      /** The request as it is forwarded to the service. */
       readonly request: EdgeRequest
       readonly routeKey: RouteKey
       readonly check: AccessCheck
-      /** Ends the request's part of the tenant's quota. */
+      /** Releases the request's slot in the tenant's quota. */
       readonly release: Release
-      /** Limits its bytes together with those of the tenant's other requests. */
+      /** The bandwidth limit that all of the tenant's requests share. */
       readonly rate: ByteRate | undefined
     }
   | {
       readonly reply: LocalReply
       readonly request: EdgeRequest
-      /** The endpoint that the client may use, but not now, or not so. */
+      /**
+       * Set if the client is authorized for the endpoint but was rejected for another reason, such
+       * as a quota or a filter.
+       */
       readonly routeKey?: RouteKey
       readonly release?: undefined
     }
@@ -58,7 +61,7 @@ export interface AccessControlOptions {
   readonly quotas: TenantQuotas
   readonly tenants: TenantDirectory
   readonly policies: EndpointPolicies
-  /** See ClusterTable.endpointOfLabel. */
+  /** See ClusterTable.resolveHostLabel. */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
   /** See ClusterTable.mayServeHttp. */
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
@@ -71,31 +74,33 @@ export interface AccessControlOptions {
 }
 
 interface Step {
-  /** `always`: an open connection has to pass it again whenever something has changed. */
+  /** `always` steps run again for open connections whenever the access configuration changes. */
   readonly when: 'once' | 'always'
   readonly run: (check: AccessCheck) => Verdict | Promise<Verdict>
 }
 
 const HTTP_ONLY = requestError(403, 'the rules of this endpoint admit HTTP requests only')
 
-/** RFC 9110 §15.5.20: the client repeats the request on a connection of its own. */
+/** A 421 makes the client retry the request on a new connection (RFC 9110 §15.5.20). */
 const MISDIRECTED = requestError(421, 'this endpoint takes TLS connections that pass through')
 
-/** Decides whether a client may use the endpoint that it names, at first and while it does. */
+/**
+ * Decides whether a client may access an endpoint, both on arrival and while it stays connected.
+ */
 export class AccessControl {
   private readonly options: AccessControlOptions
   private readonly token: PortToken
   private readonly links: Links
   private readonly ruleCheck: RuleCheck
 
-  /** The whole decision. The first step with a reply ends it. */
+  /** The access control pipeline. The first step that returns a reply stops it. */
   private readonly steps: readonly Step[] = [
-    // What is asked for: a host of Piko's own, or an endpoint of some tenant.
+    // Resolve the target: one of Piko's internal hosts, or an endpoint and its tenant.
     { when: 'once', run: (check) => this.ownHost(check) },
     { when: 'once', run: (check) => this.followHost(check) },
     { when: 'once', run: (check) => this.examineTokens(check) },
     { when: 'once', run: (check) => this.findEndpoint(check) },
-    // Who may: the rules that match, and proxy.auth unless one of them is certain to.
+    // Authorize: apply the matching rules, and proxy.auth unless some rule is certain to match.
     { when: 'always', run: (check) => this.requireTenant(check) },
     { when: 'always', run: (check) => this.findRules(check) },
     { when: 'once', run: (check) => this.ownPath(check) },
@@ -103,10 +108,12 @@ export class AccessControl {
     { when: 'always', run: (check) => this.requireToken(check) },
     { when: 'always', run: (check) => this.meetRules(check) },
     { when: 'always', run: (check) => this.guardSession(check) },
-    // Only admitted requests count for a rate, so strangers cannot use it up.
+    // Only authorized requests count against a rate limit, so unauthenticated clients cannot
+    // exhaust it.
     { when: 'once', run: (check) => this.countRates(check) },
     { when: 'once', run: (check) => admit(check) },
-    // Whether the endpoint takes it: blocks, and the kind of its service.
+    // Check that the endpoint accepts the request: filters such as blocks, and the service's
+    // protocol.
     { when: 'always', run: (check) => passFilters(check) },
     { when: 'once', run: (check) => requireKind(check) },
     { when: 'once', run: ({ mount, request }) => mount && slashRedirect(mount, request) },
@@ -122,12 +129,16 @@ export class AccessControl {
     this.ruleCheck = new RuleCheck({ methods, revoked, mayServeHttp, token: this.token })
   }
 
-  /** A promise only while a new token is verified, or a method waits. It never rejects. */
+  /**
+   * Returns a promise only if an uncached token must be verified or an access method is
+   * asynchronous. The promise never rejects.
+   */
   decide(request: EdgeRequest, client: Client): Decision | Promise<Decision> {
     const check = newCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     if (!(verdict instanceof Promise)) return this.conclude(check, verdict)
-    // Access may have been taken away during the wait, before the connection counts as open.
+    // Check again: access may have been revoked during the wait, before the connection was tracked
+    // as open.
     return verdict
       .then((reply) => reply ?? this.review(check))
       .catch(failure)
@@ -135,31 +146,38 @@ export class AccessControl {
   }
 
   /**
-   * Decides over a TLS connection by the host in its ClientHello. Undefined: the host leads to no
-   * endpoint whose service has the certificate. No listener takes over a host of Piko's own.
+   * Decides on a TLS connection by the SNI host in its ClientHello. Returns undefined if the host
+   * does not map to a TLS passthrough endpoint. A listener can never take over one of Piko's
+   * internal hosts.
    */
   decideTls(request: EdgeRequest, client: Client): Decision | undefined {
     const check = newCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(!(verdict instanceof Promise), 'a TLS connection shows no credentials to wait for')
+    assert(!(verdict instanceof Promise), 'a TLS connection has no credentials to verify asynchronously')
     return check.policy.passesTls ? this.conclude(check, verdict) : undefined
   }
 
-  /** Decides over a connection of a TCP port. `current` gives the port for later reviews. */
+  /**
+   * Decides on a connection to a TCP port. `current` looks up the port again when the connection is
+   * re-evaluated.
+   */
   decidePort(request: EdgeRequest, client: Client, port: TcpPort, current: PortLookup): Decision {
     const check = newCheck(request, client)
     const { untilMs } = port
     check.tenantId = port.tenantId
     check.incarnation = port.incarnation
     check.port = current
-    // Nothing else tells a worker that the time of a port is over.
+    // Record the port's expiry as a proof, because a worker has no other way to learn that the port
+    // has expired.
     if (untilMs) check.proofs = [{ way: 'public', caller: undefined, endsAtMs: () => untilMs }]
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(!(verdict instanceof Promise), 'a TCP connection shows no credentials to wait for')
+    assert(!(verdict instanceof Promise), 'a TCP connection has no credentials to verify asynchronously')
     return this.conclude(check, verdict)
   }
 
-  /** Judges an admitted request by what holds now, and by its caller as it was recorded. */
+  /**
+   * Re-evaluates an admitted request against the current configuration, using its recorded caller.
+   */
   review(opening: AccessCheck): Verdict {
     const check = { ...opening, proofs: [], caller: undefined, opening }
     const verdict = firstReply(this.repeatedSteps, ({ run }) => run(check))
@@ -172,8 +190,8 @@ export class AccessControl {
   }
 
   /**
-   * A host that is a domain of its own names the endpoint, and perhaps its tenant. If it has paths,
-   * the port serves its TLS connections itself, since only their requests show a path.
+   * Maps a custom domain to its endpoint and, if configured, its tenant. If the host routes by
+   * path, the proxy port terminates TLS itself, since only HTTP requests have a path.
    */
   private followHost(check: AccessCheck): Verdict {
     const { request } = check
@@ -193,7 +211,7 @@ export class AccessControl {
     return undefined
   }
 
-  /** A bearer token of Piko's goes before the session of a link. */
+  /** A Piko bearer token takes precedence over a share link session. */
   private examineTokens(check: AccessCheck): Verdict | Promise<Verdict> {
     const { request, tenantId: owner } = check
     const verdict = this.token.examine(check)
@@ -202,8 +220,8 @@ export class AccessControl {
   }
 
   /**
-   * Resolves the label of a host, whose case has no meaning, to an id. So the endpoint that is
-   * judged is the endpoint that is routed to. A stranger learns nothing of the ids that exist.
+   * Resolves the case-insensitive host label to an endpoint id, so that access control and routing
+   * use the same endpoint. Errors do not reveal to unauthenticated clients which ids exist.
    */
   private findEndpoint(check: AccessCheck): Verdict {
     const { tenants, endpointOfLabel } = this.options
@@ -214,7 +232,8 @@ export class AccessControl {
     const endpointId = isNamedByHost ? endpointOfLabel(tenantPrefix(namespace), named) : named
     if (endpointId === undefined) return this.token.refusal(check) ?? ERROR_REPLIES.ambiguous
     if (endpointId !== named) check.request = { ...request, endpointId }
-    // A path can hold any name, also the route key of another tenant's endpoint.
+    // An id taken from the path can be any string, including the route key of another tenant's
+    // endpoint.
     const error = endpointIdError(endpointId, namespace)
     if (error !== undefined) return this.token.refusal(check) ?? badRequest(error)
     check.routeKey = routeKeyOf(namespace, endpointId)
@@ -233,7 +252,7 @@ export class AccessControl {
     const { request, mount } = check
     const policy = this.options.policies.of(check.routeKey)
     check.policy = policy
-    // The port serves such a connection itself, and its requests are judged one by one.
+    // The proxy port terminates this TLS connection itself and checks each request separately.
     if (request.protocol === 'TLS' && !policy.passesTls && !check.isAdmitted) return MISDIRECTED
     check.choice = chooseRules(policy.rules, mount ? { ...request, target: mount.target } : request)
     return check.choice.why === 'http-only' ? HTTP_ONLY : undefined
@@ -249,7 +268,7 @@ export class AccessControl {
     )
   }
 
-  /** A TCP port that says who may connect stands in for the token. */
+  /** No token is required on a TCP port that has a client allowlist. */
   private requireToken(check: AccessCheck): Verdict {
     if (check.port !== undefined) {
       const port = check.port()
@@ -263,7 +282,10 @@ export class AccessControl {
     return firstReply(check.choice.rules, (rule) => this.ruleCheck.run(check, rule))
   }
 
-  /** Rules can change at run time, so each request with a session looks at its host anew. */
+  /**
+   * Rejects a session if a public endpoint shares its host. Checked on every request, because rules
+   * can change at run time.
+   */
   private guardSession(check: AccessCheck): Verdict {
     const { hosts, policies, tenants } = this.options
     const { request, tenantId, proofs } = check.opening ?? check
@@ -286,13 +308,13 @@ export class AccessControl {
     return undefined
   }
 
-  /** Takes the request's part of the tenant's quota, unless a step has replied. */
+  /** Builds the decision. Acquires a slot in the tenant's quota unless a step has replied. */
   private conclude(check: AccessCheck, reply: Verdict): Decision {
     const { quotas } = this.options
     const { request, routeKey, tenantId, caller, isAdmitted } = check
     if (reply !== undefined) {
       if (isAdmitted) return { request, routeKey, reply }
-      // A step may have replied before the link was taken out.
+      // A step may have replied before the share link token was stripped from the request.
       const logged = mentionsLink(request) ? withoutLinks(request) : request
       return { request: { ...logged, caller }, reply }
     }
@@ -304,7 +326,10 @@ export class AccessControl {
   }
 }
 
-/** The name of a link's cookie contains that of its parameter. */
+/**
+ * A cheap test for a share link token. One search string is enough, because the cookie name
+ * contains the query parameter name.
+ */
 function mentionsLink({ target, fields }: EdgeRequest): boolean {
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
@@ -319,7 +344,10 @@ function admit(check: AccessCheck): undefined {
   check.isAdmitted = true
 }
 
-/** An open connection also passes the filters of its opening, which know what it leads to. */
+/**
+ * An open connection must also pass the filters it was admitted with, since those know its
+ * destination.
+ */
 function passFilters(check: AccessCheck): Verdict {
   let verdict: Verdict
   for (const filter of check.policy.filters) verdict ??= filter.request?.(check)
@@ -327,12 +355,15 @@ function passFilters(check: AccessCheck): Verdict {
   return verdict
 }
 
-/** A browser sends such a request on a connection to another name with the same certificate. */
+/**
+ * Rejects HTTP requests for a TLS passthrough endpoint. Browsers send them when they reuse a
+ * connection to another host with the same certificate.
+ */
 function requireKind({ policy, request }: AccessCheck): Verdict {
   return policy.passesTls && !request.isTcp ? MISDIRECTED : undefined
 }
 
-/** The reply when the promise of a method rejects. */
+/** Builds the reply for an access method whose promise rejected. */
 function failure(error: unknown): LocalReply {
   return { ...requestError(500, 'internal error'), detail: describeError(error) }
 }

@@ -5,56 +5,68 @@ import type { Caller } from './caller.ts'
 import type { AccessRule, Admission } from './rules/settings.ts'
 
 /**
- * Credentials that a method has accepted. The rule's `claims` are still to be checked. An open
- * connection keeps its proofs, and is judged by them: the method is not asked again.
+ * Credentials that an access method has accepted. The rule's `claims` have not been checked yet. An
+ * open connection keeps its proofs and is re-evaluated against them, without calling the method
+ * again.
  */
 export interface Proof {
   readonly way: Admission
-  /** Undefined: accepted without a name. */
+  /** Undefined if the request was accepted anonymously. */
   readonly caller: Caller | undefined
-  /** The fields of the request without the credentials; undefined: as they are. */
+  /** The request headers with the credentials removed. Undefined leaves the headers unchanged. */
   readonly fields?: Readonly<Fields> | undefined
-  /** Valid fields for the service. The client's of the same names are removed from `fields`. */
+  /**
+   * Validated headers to send to the service. Client headers with the same names are removed from
+   * `headers`.
+   */
   readonly serviceFields?: Readonly<Fields> | undefined
-  /** Valid fields that are added to the service's response. */
+  /** Validated headers to add to the service's response. */
   readonly responseFields?: Readonly<Fields> | undefined
-  /** Whether it meets what another rule asks of this method. Without it, it meets every rule. */
+  /**
+   * Whether the proof also satisfies another rule that allows this method. If omitted, it satisfies
+   * every such rule.
+   */
   readonly fits?: (rule: AccessRule) => boolean
   /**
-   * When it ends, if its connection last carried bytes at `usedAtMs`; both in milliseconds since
-   * 1970. It is asked every second. Without it, the proof lasts as long as its connection.
+   * Returns when the proof expires, given that its connection last transferred data at `usedAtMs`
+   * (both Unix time in ms). Polled every second. If omitted, the proof is valid as long as its
+   * connection.
    */
   readonly endsAtMs?: (usedAtMs: number) => number
 }
 
 /**
- * A way to be admitted that a feature offers to the rules of `proxy.access`. It sees requests and
- * upgrades, never TCP or TLS connections. One that waits sets its own time limit; if its promise
- * rejects, the client gets a 500.
+ * An authentication method that a feature provides to the `proxy.access` rules. It sees requests
+ * and upgrades, never TCP or TLS connections. An asynchronous method must enforce its own timeout.
+ * If its promise rejects, the client gets a 500.
  */
 export interface AccessMethod {
   readonly name: Exclude<Admission, 'public' | 'token'>
   /**
-   * Undefined: the request has no credentials of this kind. After a refusal, too, the other methods
-   * of the rule are still asked.
+   * Authenticates the request. Returns undefined if it has no credentials of this kind. The rule's
+   * other methods are still tried after a rejection.
    */
   identify(asked: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict>
   /**
-   * The reply to a request without credentials, or with revoked ones. Of several methods the first
-   * reply that is no 401 counts; otherwise their WWW-Authenticate fields are joined.
+   * Returns the reply for a request with missing or revoked credentials. If a rule allows several
+   * methods, the first reply that is not a 401 wins. Otherwise their WWW-Authenticate headers are
+   * combined.
    */
   challenge(asked: AccessRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
   /**
-   * Replies to Piko's own paths before any rule applies. It is asked at endpoints with a rule that
-   * allows this method; `rules` are all those of the endpoint, in order.
+   * Serves Piko's internal paths before any rule is applied. Called for endpoints that have a rule
+   * allowing this method. `rules` holds all of the endpoint's rules, in order.
    */
   ownPath?(asked: AccessRequest, rules: readonly AccessRule[]): Verdict | Promise<Verdict>
-  /** A reply of its own for a caller that lacks the rule's claims. */
+  /** Returns a custom reply for a caller that lacks the claims the rule requires. */
   denial?(asked: AccessRequest, caller: Caller, rule: AccessRule): Verdict
 }
 
-/** A request whose endpoint is not known yet. */
+/** A request whose endpoint has not been resolved yet. */
 export type HostRequest = Pick<AccessRequest, 'request' | 'clientAddress' | 'isSecure'>
 
-/** Replies to requests for a host that has no endpoint, before any token. Undefined: go on. */
+/**
+ * Serves a host that belongs to Piko rather than to an endpoint, before any token check. Returns
+ * undefined to continue with normal processing.
+ */
 export type OwnHost = (asked: HostRequest) => Verdict | Promise<LocalReply>

@@ -4,31 +4,36 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Mount } from '../hosts/host-paths.ts'
 
 /**
- * What is asked: a request, upgrade, TCP or TLS connection for an endpoint. Methods and filters get
- * the same object from the first step to the response, so it can be the key of a WeakMap.
+ * The input to access control: a request, upgrade, TCP or TLS connection for an endpoint. Methods
+ * and filters get the same object from the first step until the response, so it can be used as a
+ * WeakMap key.
  */
 export interface AccessRequest {
-  /** `isTcp` is true for TCP and TLS connections; bare ones have the `protocol` TCP or TLS. */
+  /**
+   * `isTcp` is true for TCP and TLS connections. Raw ones (not wrapped in a WebSocket) have the
+   * `protocol` TCP or TLS.
+   */
   readonly request: EdgeRequest
-  /** Set under a host with paths. The target of `request` stays the client's, with the prefix. */
+  /** Set if the host routes by path. `request.target` still includes the path prefix. */
   readonly mount?: Mount | undefined
   readonly routeKey: RouteKey
-  /** '' without a tenant. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** As trusted proxies name it. */
+  /** The client IP, as reported by trusted proxies. */
   readonly clientAddress: string
-  /** The address may be that of a proxy, so it must not admit anybody. */
+  /** True if `clientAddress` may be a proxy's IP. It must then not be used to grant access. */
   readonly isDoubtful: boolean
-  /** Whether the client speaks TLS, to this node or to a trusted proxy in front of it. */
+  /** Whether the client uses TLS, either to this node or to a trusted proxy in front of it. */
   readonly isSecure: boolean
 }
 
-/** The result of every step. Undefined: go on. Otherwise the reply, and no later step runs. */
+/** The result of a step: a reply, which skips all later steps, or undefined to continue. */
 export type Verdict = LocalReply | undefined
 
 /**
- * Asks about each item in order, up to the first reply. It is synchronous until `ask` waits, so a
- * request whose credentials are known is decided within its turn.
+ * Calls `evaluate` on each item in order and returns the first reply. Stays synchronous until
+ * `evaluate` returns a promise, so a request with cached credentials is decided in the same
+ * event-loop iteration.
  */
 export function firstReply<Item>(
   items: readonly Item[],

@@ -6,11 +6,12 @@ import { hasPath } from './rules/rule-choice.ts'
 import type { AccessRule } from './rules/settings.ts'
 
 /**
- * The fields by which forward servers name a caller. Piko reads them from such a server, and
- * removes them from what clients send: a service that was set up for that server believes them.
+ * The identity headers that forward auth servers use. Piko reads them from the auth response. It
+ * also strips them from client requests, because a service configured for that auth server trusts
+ * them.
  */
 const FORWARD_SERVERS = [
-  // Traefik's convention, which is also Piko's own.
+  // Traefik's convention, which Piko also uses.
   { prefix: 'x-forwarded-', user: 'user', separator: ',', others: ['preferred-username'] },
   // oauth2-proxy
   { prefix: 'x-auth-request-', user: 'user', separator: ',', others: 'all' },
@@ -26,24 +27,29 @@ const FORWARD_NAMES = FORWARD_SERVERS.flatMap(({ prefix, user, others }) =>
   [user, 'email', 'groups', ...(others === 'all' ? [] : others)].map((name) => prefix + name),
 )
 
-/** At an endpoint with rules only Piko sets them. */
+/** On an endpoint with access rules, only Piko may set these headers. */
 const OWN_NAMES = ['x-forwarded-user', 'x-forwarded-email', 'x-forwarded-groups']
 
-/** A service checks these itself, so they pass wherever no forward server has replaced them. */
+/**
+ * Services verify these headers themselves, so they are forwarded unless a forward auth server
+ * replaces them.
+ */
 const CREDENTIALS = new Set(['authorization', 'cookie'])
 
-/** Servers commonly refuse a longer field. */
+/** Many servers reject longer headers. */
 const VALUE_BYTES_MAX = 8_000
 
 const NONE: Readonly<Fields> = []
 
-/** By the rules of an endpoint. */
+/** Caches the reserved-header predicate for each endpoint's rule list. */
 const reserved = new WeakMap<readonly AccessRule[], (name: string) => boolean>()
 
-/** Sessions and tokens keep their caller from one request to the next. */
+/**
+ * Caches each caller's headers. Sessions and tokens reuse the same caller object across requests.
+ */
 const written = new WeakMap<Caller, Readonly<Fields>>()
 
-/** The caller that the response of a forward server names, if any. */
+/** Extracts the caller, if any, from the response headers of a forward auth server. */
 export function forwardedCaller(fields: Readonly<Fields>): Caller | undefined {
   const named = FORWARD_SERVERS.map(({ prefix, user, separator }) => {
     const text = (name: string): string => utf8Of(fieldValue(fields, prefix + name) ?? '')
@@ -58,14 +64,14 @@ export function forwardedCaller(fields: Readonly<Fields>): Caller | undefined {
   return { subject, email, groups }
 }
 
-/** Whether a forward server speaks of its caller in a field of this name, however it is spelled. */
+/** Whether `name` is a forward auth identity header, in any spelling. */
 export function isOfForwardServer(name: string): boolean {
   return isAmong(name, FORWARD_NAMES) || FORWARD_PREFIXES.some((start) => beginsLike(name, start))
 }
 
 /**
- * The client's fields without those that only Piko or a forward server may send to an endpoint with
- * these rules. That holds for all of its paths, since one service reads them all.
+ * Removes the client headers that only Piko or a forward auth server may send to an endpoint with
+ * these rules. This applies to all of the endpoint's paths, since one service handles them all.
  */
 export function withoutReserved(
   fields: Readonly<Fields>,
@@ -76,13 +82,16 @@ export function withoutReserved(
   return without(fields, isReserved)
 }
 
-/** The fields without those of these names, however they are spelled. */
+/** Removes the headers with the given names, in any spelling. */
 export function withoutNamed(fields: Readonly<Fields>, names: readonly string[]): Readonly<Fields> {
   const lowerNames = names.map((name) => name.toLowerCase())
   return without(fields, (name) => isAmong(name, lowerNames))
 }
 
-/** The fields that name a caller. A value that is too long is left out: a part is another name. */
+/**
+ * Builds the identity headers for a caller. An overlong value is omitted, because a truncated one
+ * could identify someone else.
+ */
 export function callerFields(caller: Caller | undefined): Readonly<Fields> {
   if (caller === undefined) return NONE
   const known = written.get(caller)
@@ -114,7 +123,7 @@ function isAmong(name: string, lowerNames: readonly string[]): boolean {
   return lowerNames.some((lowerName) => isSpellingOf(name, lowerName))
 }
 
-/** The same list if no field goes. */
+/** Removes the matching headers. Returns the same array if none match. */
 function without(fields: Readonly<Fields>, goes: (name: string) => boolean): Readonly<Fields> {
   let kept: Fields | undefined
   for (let i = 0; i < fields.length; i += 2) {
@@ -125,7 +134,10 @@ function without(fields: Readonly<Fields>, goes: (name: string) => boolean): Rea
   return kept ?? fields
 }
 
-/** Percent-encodes what would end a field or a member of a list, or be trimmed or misread. */
+/**
+ * Percent-encodes characters that would terminate a header or list item, or be trimmed or
+ * misinterpreted.
+ */
 function escaped(text: string): string {
   if (/^[\w.@:/+=|-]*$/.test(text)) return text
   return text.replaceAll(/[^ -~]+|[%,"]|^ | $/g, (found) =>

@@ -16,11 +16,11 @@ test.each([
   [{ email: 'a@x', email_verified: false }, { trustEmail: true }, undefined],
   [{ upn: 'u@x', email_verified: false }, { emailClaim: 'upn', trustEmail: true }, 'u@x'],
   [{ upn: 'u@x', email_verified: true }, { emailClaim: 'upn' }, undefined],
-])('callerOf: the address of %j with %j is %s', (claims, settings, email) => {
+])('callerFromClaims: the email for claims %j and settings %j is %s', (claims, settings, email) => {
   expect(caller(claims, settings).email).toBe(email)
 })
 
-test('callerOf: settings choose the claims of the name and the groups', () => {
+test('callerFromClaims: reads the name and groups from the configured claims', () => {
   const settings = { nameClaim: 'upn', groupsClaim: 'realm_access/roles' }
   const claims = { iss: 'https://id', upn: 'ann', groups: ['a'], realm_access: { roles: 'b' } }
   const named = { issuer: 'https://id', subject: 'x1', name: 'ann', groups: ['b'] }
@@ -51,7 +51,7 @@ test.each([
   ['email: *@corp.test', verified('ann@corp.test.evil.test'), false],
   ['email: *@corp.test', verified('ann@evil.test@corp.test'), false],
   ['email: *@corp.test', { email: 'ann@corp.test' }, false],
-])('a rule with %s and the claims %j: %s', (pair, claims, isMet) => {
+])('a rule requiring %s matches the claims %j: %s', (pair, claims, isMet) => {
   expect(unmetCondition([pair], caller(claims)) === undefined).toBe(isMet)
 })
 
@@ -62,7 +62,7 @@ test.each([
   [{ preferred_username: 'ann' }, {}, 'sub:ann', false],
   [{ email: 'ann@corp.test', iat: 2 }, {}, 'sub:ann@corp.test', false],
   [{ jti: 'A@b' }, {}, 'jti:a@b', false],
-])('the caller of %j with %j is revoked by %s: %s', (claims, settings, key, isRevoked) => {
+])('a caller with claims %j and settings %j is revoked by %s: %s', (claims, settings, key, isRevoked) => {
   const revoked = new RevokedTokens()
   revoked.set(key, { issuedUntilMs: 1_000, expiresAtMs: Infinity })
   expect(revoked.keyOf(caller(claims, settings), '')).toBe(isRevoked ? key : undefined)

@@ -2,22 +2,25 @@ import type { CallerSettings } from '../../auth/caller-settings.ts'
 import { aliasesOf, type Claims, claimValues } from '../../auth/claims.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
 
-/** Who sent a request. Any text will do: it is escaped for headers and logs. */
+/**
+ * The authenticated sender of a request. Values may be any string, since they are escaped for
+ * headers and logs.
+ */
 export interface Caller extends Revocable {
-  /** Who vouches for the subject. Passwords and forward servers have none. */
+  /** The token issuer. Undefined for basic auth and forward auth. */
   readonly issuer?: string | undefined
   readonly subject: string
   readonly groups?: readonly string[] | undefined
-  /** At least those that rules name. */
+  /** Includes at least the claims that access rules refer to. */
   readonly claims?: Claims | undefined
 }
 
 /** RFC 5321 §4.5.3.1.3 */
 const EMAIL_MAX = 254
-/** As long as a subject may be (OpenID Connect Core §2). */
+/** The maximum length of a subject (OpenID Connect Core §2). */
 const NAME_MAX = 255
 
-/** Makes the caller from the verified claims of a login, an access token or any other token. */
+/** Builds a caller from the verified claims of a login, an access token or any other token. */
 export function callerOf(claims: Claims, settings: CallerSettings): Caller {
   const { nameClaim, emailClaim, groupsClaim } = settings
   const { iss, sub, jti, iat } = claims
@@ -35,7 +38,10 @@ export function callerOf(claims: Claims, settings: CallerSettings): Caller {
   }
 }
 
-/** The values that a rule sees under a name: the caller's own, or else those of that claim. */
+/**
+ * Returns the values that a rule matches a claim name against. `sub`, `email` and `groups` come
+ * from the caller's normalized properties, all others from the raw claims.
+ */
 export function valuesOf(caller: Caller, name: string): readonly string[] {
   switch (name) {
     case 'sub':
@@ -49,7 +55,10 @@ export function valuesOf(caller: Caller, name: string): readonly string[] {
   }
 }
 
-/** At many providers users can enter any address. Amazon Cognito sends the flag as a text. */
+/**
+ * Returns the email address only if it is verified, since many IdPs let users enter any address.
+ * Amazon Cognito sends `email_verified` as a string.
+ */
 function verifiedEmail(claims: Claims, settings: CallerSettings): string | undefined {
   const claim = settings.emailClaim || 'email'
   const [email] = claimValues(claims, claim)

@@ -7,10 +7,10 @@ import { TrustedProxies } from './client-address.ts'
 
 const TRUSTED = ['10.0.0.0/8', 'fd00::/8']
 
-/** As with a real socket, the address is no property of the object itself. */
+/** As on a real socket, the address is not an own property of the object. */
 const socketFrom = (remoteAddress) => Object.create({ remoteAddress })
 
-/** The address that is found, with `?` after a doubtful one. */
+/** Returns the resolved client IP, with `?` appended if it is unverified. */
 function found(lines, { hops = 1, socket = socketFrom('10.0.0.2'), log = new LogWatch() } = {}) {
   const proxies = new TrustedProxies('proxy', { trustedProxies: TRUSTED, trustedHops: hops }, log)
   const fields = lines.flatMap((line) => ['X-Forwarded-For', line, 'Accept', '*/*'])
@@ -22,21 +22,21 @@ test.each([
   ['no header', 1, [], '10.0.0.2'],
   ['one proxy', 1, ['203.0.113.9'], '203.0.113.9'],
   ['a forged entry', 1, ['10.1.1.1, 203.0.113.9'], '203.0.113.9'],
-  ['a forged line', 1, ['10.1.1.1', '203.0.113.9'], '203.0.113.9'],
-  ['a malformed entry of the client', 1, ['me,, 203.0.113.9'], '203.0.113.9'],
+  ['a forged header line', 1, ['10.1.1.1', '203.0.113.9'], '203.0.113.9'],
+  ['a malformed entry from the client', 1, ['me,, 203.0.113.9'], '203.0.113.9'],
   ['a client in the trusted range', 1, ['10.1.1.1'], '10.1.1.1'],
-  ['such a client that names another', 1, ['192.0.2.1, 10.1.1.1'], '10.1.1.1?'],
+  ['a client in the trusted range that forges an entry', 1, ['192.0.2.1, 10.1.1.1'], '10.1.1.1?'],
   ['two proxies and one hop', 1, ['203.0.113.9', '10.0.0.1'], '10.0.0.1?'],
   ['two proxies', 2, ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
-  ['two proxies, in lines', 2, ['10.1.1.1', '203.0.113.9', '10.0.0.1'], '203.0.113.9'],
+  ['two proxies, in separate header lines', 2, ['10.1.1.1', '203.0.113.9', '10.0.0.1'], '203.0.113.9'],
   ['two proxies, with ports', 2, ['203.0.113.9:1,\t[fd00::1]:2'], '203.0.113.9'],
-  ['a client at the inner proxy', 2, ['10.1.1.1, 203.0.113.9'], '203.0.113.9'],
-  ['a chain shorter than the hops', 3, ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
+  ['a client connected directly to the inner proxy', 2, ['10.1.1.1, 203.0.113.9'], '203.0.113.9'],
+  ['a chain shorter than trusted_hops', 3, ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
   ['the outer proxy itself', 2, ['10.0.0.1'], '10.0.0.1'],
   ['three proxies and two hops', 2, ['203.0.113.9, 10.0.0.3, 10.0.0.1'], '10.0.0.3?'],
-  ['an outer proxy that knows no address', 2, ['192.0.2.1, unknown, 10.0.0.1'], '10.0.0.1?'],
+  ['an outer proxy that reports an unknown address', 2, ['192.0.2.1, unknown, 10.0.0.1'], '10.0.0.1?'],
   ['an empty last line', 1, ['192.0.2.1', ''], '10.0.0.2?'],
-])('TrustedProxies: %s', (_, hops, lines, expected) => {
+])('TrustedProxies: resolves the client IP for %s', (_, hops, lines, expected) => {
   expect(found(lines, { hops })).toBe(expected)
 })
 
@@ -49,7 +49,7 @@ test.each([
   ['[2001:db8::1]:443', '2001:db8::1'],
   ['2001:db8::1:443', '2001:db8::1:443'],
   ['[fe80::1%eth0]:443', 'fe80::1'],
-])('TrustedProxies: the entry %s is the address %s', (entry, address) => {
+])('TrustedProxies: parses the entry %s as %s', (entry, address) => {
   expect(found([entry])).toBe(address)
 })
 
@@ -74,11 +74,11 @@ test.each([
   '[::1]443',
   '1::2::3',
   `fe80::1%${'a'.repeat(100)}`,
-])('TrustedProxies: the entry "%s" leaves the address in doubt', (entry) => {
+])('TrustedProxies: the entry "%s" leaves the client IP unverified', (entry) => {
   expect(found([entry])).toBe('10.0.0.2?')
 })
 
-test('TrustedProxies: every spelling of an address is found as one', () => {
+test('TrustedProxies: normalizes every notation of an address to the same string', () => {
   fc.assert(
     fc.property(fc.oneof(fc.ipV4(), fc.ipV6()), (address) => {
       expect(found([address])).toBe(ipText(ipBytes(address)))
@@ -86,7 +86,7 @@ test('TrustedProxies: every spelling of an address is found as one', () => {
   )
 })
 
-test('TrustedProxies: nothing that a client outside the trusted ranges writes counts', () => {
+test('TrustedProxies: ignores X-Forwarded-For entries written by an untrusted client', () => {
   const written = fc.array(fc.oneof(fc.ipV4(), fc.constant('10.0.0.1'), fc.string()))
   const proxies = fc.array(fc.constant('10.0.0.1'), { maxLength: 2 })
   fc.assert(
@@ -97,7 +97,7 @@ test('TrustedProxies: nothing that a client outside the trusted ranges writes co
   )
 })
 
-test('TrustedProxies: a header of the PROXY protocol is the first hop', () => {
+test('TrustedProxies: counts a PROXY protocol header as the first hop', () => {
   const socket = socketFrom('10.0.0.2')
   setPeer(socket, { host: '10.1.1.1', port: 1 })
   expect(found([], { socket })).toBe('10.1.1.1')
@@ -105,7 +105,7 @@ test('TrustedProxies: a header of the PROXY protocol is the first hop', () => {
   expect(found(['192.0.2.1'], { socket, hops: 2 })).toBe('192.0.2.1')
 })
 
-test('TrustedProxies: the log names the setting, once for each kind of doubt', () => {
+test('TrustedProxies: warns once per reason about an unverified client IP and mentions the setting', () => {
   const log = new LogWatch()
   const proxies = new TrustedProxies('upstream', { trustedProxies: TRUSTED, trustedHops: 1 }, log)
   for (const line of ['192.0.2.1', '192.0.2.1, 10.0.0.1', '192.0.2.2, 10.0.0.3', 'a', 'b']) {

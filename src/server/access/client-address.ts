@@ -7,29 +7,32 @@ import { ipBytes, ipText } from '../../std/ip-address.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { ClientInfo } from '../edge/forwarded-head.ts'
 
-/** Where a request comes from. */
+/** The network origin of a request. */
 export interface ClientAddress {
-  /** That of the socket, or the one in its PROXY header. */
+  /** The socket's peer address, or the source address from its PROXY protocol header. */
   readonly address: string
   /** Whether `address` is a trusted proxy. */
   readonly isProxy: boolean
   /**
-   * As trusted proxies name it: for rules, rates, bans and logs. It is an IP address in one
-   * spelling and without a port, or '' when the socket is gone.
+   * The client IP as reported by trusted proxies, used for rules, rate limits, bans and logs. It is
+   * in canonical form without a port, or empty if the socket is already closed.
    */
   readonly namedAddress: string
-  /** `namedAddress` may be that of a proxy in place of the client's: it meets no `networks`. */
+  /**
+   * True if `clientIp` may be a proxy's IP rather than the client's. It then matches no CIDR range
+   * in `networks`.
+   */
   readonly isDoubtful: boolean
 }
 
 /** The sender of a request to the proxy port. */
 export interface Client extends ClientAddress, ClientInfo {
   readonly socket: Socket
-  /** Whether it speaks TLS, to this node or to a trusted proxy in front of it. */
+  /** Whether the client uses TLS, either to this node or to a trusted proxy in front of it. */
   readonly isSecure: boolean
 }
 
-/** The settings of a port about the proxies in front of it. */
+/** A port's trusted proxy settings. */
 export interface ProxyTrust {
   readonly trustedProxies: readonly string[]
   readonly trustedHops: number
@@ -40,26 +43,26 @@ const DOUBTS = {
   malformed: 'the entry of X-Forwarded-For that this proxy wrote is not an address',
 } as const
 
-/** How often the log repeats each doubt. */
+/** The minimum interval between two warnings with the same reason. */
 const REPEAT_MS = 60_000
 
-/** An IPv6 address with a zone and a port. A longer text is no address. */
+/** Long enough for an IPv6 address with a zone and a port. A longer entry cannot be an address. */
 const ENTRY_CHARACTERS_MAX = 72
 
 /**
- * Finds the client behind the proxies of one port. Each proxy appends the address of its peer to
- * X-Forwarded-For, so the list is read from the right, and a client can write only its left end:
+ * Determines the client IP behind a port's trusted proxies. Each proxy appends its peer's address
+ * to X-Forwarded-For, so the list is read from the right, and a client can forge only the left end:
  *
  *     X-Forwarded-For: forged, 203.0.113.9, 10.0.0.1        socket: 10.0.0.2
  *                              ▲ hop 2      ▲ hop 1
  *
- * An entry counts only if a trusted proxy wrote it. So the walk stops at the first address that is
- * not trusted, such as that of a client which has reached the inner proxy directly. It also stops
- * after `trusted_hops` entries, because a trusted range may hold clients as well as proxies. A
- * header of the PROXY protocol names a peer as an entry does, and is the first hop.
+ * An entry is used only if a trusted proxy wrote it. The walk therefore stops at the first
+ * untrusted address, such as a client that connected to the inner proxy directly. It also stops
+ * after `trusted_hops` entries, because a trusted CIDR range may contain clients as well as
+ * proxies. A PROXY protocol header counts as the first hop.
  *
- * The result is doubtful if the walk stops at a trusted address with entries left, or at an entry
- * that is no address. The last good address then stands for the client in logs and limits.
+ * The result is unverified if the walk stops at a trusted address with entries remaining, or at a
+ * malformed entry. Logs and limits then use the last valid address as the client IP.
  */
 export class TrustedProxies {
   private readonly port: 'proxy' | 'upstream'
@@ -117,12 +120,15 @@ export class TrustedProxies {
   }
 }
 
-/** Whether the client speaks TLS. A trusted proxy knows that better than the port's `scheme`. */
+/**
+ * Whether the client uses TLS. X-Forwarded-Proto from a trusted proxy overrides the port's
+ * `scheme`.
+ */
 export function speaksTls(isProxy: boolean, fields: Readonly<Fields>, scheme: string): boolean {
   return ((isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined) ?? scheme) === 'https'
 }
 
-/** All lines of X-Forwarded-For as one list (RFC 9110 §5.3); undefined without any. */
+/** Joins all X-Forwarded-For headers into one list (RFC 9110 §5.3). Undefined if there are none. */
 function forwardedFor(fields: Readonly<Fields>): string | undefined {
   let list: string | undefined
   for (let i = 0; i < fields.length; i += 2) {
@@ -133,7 +139,10 @@ function forwardedFor(fields: Readonly<Fields>): string | undefined {
   return list
 }
 
-/** Addresses that are written as `ipText` would. Parsing would cost a tenth of a request. */
+/**
+ * Fast path for addresses that are already in canonical form. Parsing them would add a tenth to the
+ * cost of a request.
+ */
 const PLAIN_IPV4 =
   /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
 const PLAIN_IPV6 = /^(?:[1-9a-f][\da-f]{0,3}:){7}[1-9a-f][\da-f]{0,3}$/
@@ -141,10 +150,13 @@ const PLAIN_IPV6 = /^(?:[1-9a-f][\da-f]{0,3}:){7}[1-9a-f][\da-f]{0,3}$/
 /** `[2001:db8::1]`, `[2001:db8::1]:443` or `192.0.2.1:443` */
 const ENCLOSED = /^(?:\[(.*:.*)\](?::\d{1,5})?|([\d.]+):\d{1,5})$/
 
-/** The zone of an IPv6 address names an interface of the proxy (RFC 4007 §11). */
+/** An IPv6 zone id identifies one of the proxy's interfaces (RFC 4007 §11). */
 const ZONED = /^(.*:.*)%[\w.-]+$/
 
-/** The address of an entry in one spelling, IPv4-mapped ones as IPv4; undefined if it is none. */
+/**
+ * Parses an entry into a canonical IP address, converting IPv4-mapped addresses to IPv4. Returns
+ * undefined if the entry is malformed.
+ */
 function addressIn(entry: string): string | undefined {
   if (PLAIN_IPV4.test(entry) || PLAIN_IPV6.test(entry)) return entry
   if (entry.length > ENTRY_CHARACTERS_MAX) return undefined

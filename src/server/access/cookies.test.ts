@@ -12,7 +12,7 @@ test.each([
   expect(new Cookie('s').read(['Cookie', 'other=1', 'cookie', line])).toBe(value)
 })
 
-test('withoutOwnCookies: the cookies of the service remain as they were', () => {
+test("withoutPikoCookies: leaves the service's cookies unchanged", () => {
   const fields = [
     'Cookie',
     '__Host-piko-a=1; a=b;c=d; __Host-piko-b=2',
@@ -22,7 +22,7 @@ test('withoutOwnCookies: the cookies of the service remain as they were', () => 
   expect(withoutOwnCookies([...fields, 'Host', 'h'])).toEqual(['Cookie', 'a=b;c=d', 'Host', 'h'])
 })
 
-test("withoutForgedCookies: a service sets no cookie of Piko's, in any spelling", () => {
+test('withoutForgedCookies: a service cannot set a Piko cookie, in any spelling', () => {
   const forged = ['__Host-piko-a=1', '__HOST-PIKO-a =1', '=__Host-piko-a=1', ' = __Host-piko-a=1']
   const fields = [...forged, '__Host-own=1'].flatMap((cookie) => ['set-Cookie', cookie])
   expect(withoutForgedCookies(fields)).toEqual(['set-Cookie', '__Host-own=1'])
@@ -33,7 +33,7 @@ test.each([
   [['Cache-Control', 'public, max-age=60, S-MaxAge=600'], 'private, max-age=60'],
   [['cache-control', 'private="a, b", no-cache', 'Cache-Control', 'public'], 'private, no-cache'],
   [['CDN-Cache-Control', 'max-age=9', 'Surrogate-Control', 'max-age=9'], 'private'],
-])('keptPrivate: %j becomes %s', (fields, directives) => {
+])('withPrivateCaching: %j becomes %s', (fields, directives) => {
   expect(keptPrivate([...fields, 'ETag', '"1"'])).toEqual([
     'ETag',
     '"1"',

@@ -1,16 +1,22 @@
 import { hash } from 'node:crypto'
 import { type Fields, isField } from '../../http/fields.ts'
 
-/** Browsers take a cookie with `__Host-` from this very host only (RFC 6265bis §4.1.3.2). */
+/** Browsers accept a `__Host-` cookie only from the exact host (RFC 6265bis §4.1.3.2). */
 const PREFIX = '__Host-piko-'
 
-/** Browsers and frameworks differ on case, and send a cookie without a name as its value. */
+/**
+ * Matches Piko's cookies loosely: browsers and frameworks differ in case handling, and a nameless
+ * cookie is sent as just its value.
+ */
 const OWN_COOKIE = /^[\s=]*__host-piko-/i
 
-/** Fields by which a CDN keeps a response in spite of Cache-Control (RFC 9213). */
+/** Headers that make a CDN cache a response regardless of Cache-Control (RFC 9213). */
 const FOR_SHARED_CACHES = /^(?:.+-cache-control|surrogate-control|x-accel-expires)$/i
 
-/** A directive that lets shared caches keep a response, or all of it but some fields. */
+/**
+ * Cache-Control directives that let shared caches store a response, possibly without some of its
+ * headers.
+ */
 const SHARING = /(?:^|,)\s*(?:public|s-maxage|private)\s*(?:=\s*(?:"[^"]*"|[^,]*))?\s*(?=,|$)/gi
 
 /** One of Piko's cookies. */
@@ -23,20 +29,24 @@ export class Cookie {
     this.start = `${PREFIX}${name}=`
   }
 
-  /** The cookie for a path of a host with paths. `__Host-` allows no Path, so the names differ. */
+  /**
+   * Returns this cookie's variant for a path prefix of a path-routed host. `__Host-` cookies cannot
+   * be scoped with Path, so each prefix gets a different name.
+   */
   below(prefix = ''): Cookie {
     if (prefix === '') return this
     return new Cookie(`${this.name}-${hash('sha256', prefix, 'hex').slice(0, 16)}`)
   }
 
-  /** Its value in a request. */
+  /** Returns the cookie's value from the request headers. */
   read(fields: Readonly<Fields>): string | undefined {
     const { start } = this
     for (let i = 0; i < fields.length; i += 2) {
       if (!isField(fields[i] as string, 'cookie')) continue
       const line = fields[i + 1] as string
       for (let at = line.indexOf(start); at >= 0; at = line.indexOf(start, at + 1)) {
-        // A sibling host can set a cookie that has this text within its name or value.
+        // Require a cookie boundary: a sibling host could set a cookie with this string inside its
+        // name or value.
         if (at > 0 && line[at - 1] !== ';' && !line.startsWith('; ', at - 2)) continue
         const end = line.indexOf(';', at)
         return line.slice(at + start.length, end < 0 ? line.length : end)
@@ -45,7 +55,10 @@ export class Cookie {
     return undefined
   }
 
-  /** The value of a Set-Cookie field. With Strict, the way back from the provider would lack it. */
+  /**
+   * Returns a Set-Cookie value. SameSite is Lax because Strict would omit the cookie on the
+   * redirect back from the IdP.
+   */
   set(value: string, lastsMs: number): string {
     const seconds = Math.max(0, Math.ceil(lastsMs / 1_000))
     return `${this.start}${value}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Lax`
@@ -56,7 +69,7 @@ export class Cookie {
   }
 }
 
-/** The fields of a request without Piko's cookies; the same list if it has none. */
+/** Removes Piko's cookies from request headers. Returns the same array if there are none. */
 export function withoutOwnCookies(fields: Readonly<Fields>, own = OWN_COOKIE): Readonly<Fields> {
   let kept: Fields | undefined
   for (let i = 0; i < fields.length; i += 2) {
@@ -73,7 +86,7 @@ export function withoutOwnCookies(fields: Readonly<Fields>, own = OWN_COOKIE): R
   return kept ?? fields
 }
 
-/** The fields of a service's response without those that would set a cookie of Piko's. */
+/** Removes the Set-Cookie headers with which a service would set one of Piko's cookies. */
 export function withoutForgedCookies(fields: Fields, own = OWN_COOKIE): Fields {
   let kept = fields
   for (let i = fields.length - 2; i >= 0; i -= 2) {
@@ -84,8 +97,8 @@ export function withoutForgedCookies(fields: Fields, own = OWN_COOKIE): Fields {
 }
 
 /**
- * The fields of a response that only the browser may keep. Shared caches know that of responses to
- * Authorization (RFC 9111 §3.5), but not of those to a cookie.
+ * Rewrites response headers so that only the browser may cache the response. Shared caches assume
+ * this for requests with Authorization (RFC 9111 §3.5), but not for cookie-authenticated ones.
  */
 export function keptPrivate(fields: Readonly<Fields>): Fields {
   const kept: Fields = []

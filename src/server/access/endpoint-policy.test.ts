@@ -26,7 +26,7 @@ function policiesOf(...sources: FilterSource[]) {
   return { table, policies }
 }
 
-test('EndpointPolicies: with everything off, nothing holds for an endpoint', () => {
+test('EndpointPolicies: the policy is empty when nothing is configured', () => {
   const { policies } = policiesOf(() => undefined)
   expect(policies.of(SHOP)).toEqual({
     rules: [],
@@ -37,7 +37,7 @@ test('EndpointPolicies: with everything off, nothing holds for an endpoint', () 
   expect(policies.listenerRefusal(SHOP)).toBeUndefined()
 })
 
-test('EndpointPolicies: a policy has the rules, the listeners and the TLS of its endpoint', () => {
+test("EndpointPolicies: a policy reflects the endpoint's rules, listeners and TLS passthrough", () => {
   const { table, policies } = policiesOf()
   table.tlsEndpoints.add('n2', SHOP)
   table.listeners.upserted('n2', { routeKey: WIKI, listenerId: 'a' }, '')
@@ -46,7 +46,7 @@ test('EndpointPolicies: a policy has the rules, the listeners and the TLS of its
   expect(policies.of(asRouteKey('mcp-a')).balancing?.affinity?.kind).toBe('mcp')
 })
 
-test('EndpointPolicies: sources are asked again only after a change', () => {
+test('EndpointPolicies: calls filter providers again only after a change', () => {
   const source = vi.fn<FilterSource>()
   const { policies } = policiesOf(source)
   const asked = () => {
@@ -64,7 +64,7 @@ test('EndpointPolicies: sources are asked again only after a change', () => {
   expect(asked()).toEqual([SHOP, WIKI])
 })
 
-test('EndpointPolicies: made-up names get their filters, and push no endpoint out', () => {
+test('EndpointPolicies: unknown endpoints get their filters but evict no cached policy', () => {
   const filter = {}
   const { policies } = policiesOf(() => filter)
   const ofShop = policies.of(SHOP)
@@ -73,14 +73,14 @@ test('EndpointPolicies: made-up names get their filters, and push no endpoint ou
   expect(policies.of(SHOP)).toBe(ofShop)
 })
 
-test('EndpointPolicies: the memory has a bound', () => {
+test('EndpointPolicies: the cache size is bounded', () => {
   const { policies } = policiesOf()
   const ofShop = policies.of(SHOP)
   for (let i = 0; i < REMEMBERED_MAX; i++) policies.of(asRouteKey(`served-${i}`))
   expect(policies.of(SHOP)).not.toBe(ofShop)
 })
 
-test('EndpointPolicies: the first filter that refuses a listener counts', () => {
+test('EndpointPolicies: the first filter that rejects a listener wins', () => {
   const refusing = (status: number) => () => ({
     listener: () => ({ status, error: 'no', kind: 'request' }) as const,
   })

@@ -7,21 +7,27 @@ import type { RequestFilter } from './request-filter.ts'
 import type { AccessRules } from './rules/access-rules.ts'
 import type { AccessRule } from './rules/settings.ts'
 
-/** All that holds for the traffic of an endpoint. */
+/** All the configuration that applies to an endpoint's traffic. */
 export interface EndpointPolicy {
-  /** Those that its requests can reach. Without any, `proxy.auth` decides. */
+  /**
+   * The access rules that the endpoint's requests can match. If there are none, `proxy.auth`
+   * decides.
+   */
   readonly rules: readonly AccessRule[]
-  /** In the order of their sources; empty when no feature concerns the endpoint. */
+  /** In the order their providers were added. Empty if no feature applies to the endpoint. */
   readonly filters: readonly RequestFilter[]
-  /** Its service has the certificate: TLS connections pass through. */
+  /** True for TLS passthrough: the service has the certificate and terminates TLS itself. */
   readonly passesTls: boolean
-  /** Undefined: any upstream may have any request. Otherwise ListenerChoices decides. */
+  /**
+   * Undefined if any upstream may serve any request. Otherwise ListenerSelectors picks the
+   * upstream.
+   */
   readonly balancing: EndpointBalancing | undefined
 }
 
 /**
- * The filter of a feature for an endpoint. It is asked anew for each request of an endpoint without
- * upstreams, so it is cheap and the feature keeps any state.
+ * Returns a feature's filter for an endpoint. For endpoints without upstreams it is called on every
+ * request, so it must be cheap and any state must live in the feature.
  */
 export type FilterSource = (routeKey: RouteKey) => RequestFilter | undefined
 
@@ -36,8 +42,9 @@ export interface EndpointPoliciesOptions {
 export const REMEMBERED_MAX = 10_000
 
 /**
- * Gives the policy of an endpoint in one look-up. Clients can name any endpoint, so only those with
- * upstreams are remembered: made-up names neither fill the memory nor push others out.
+ * Resolves an endpoint's policy with one cached lookup. Clients can request any endpoint name, so
+ * only endpoints with upstreams are cached. Made-up names can neither fill the cache nor evict real
+ * entries.
  */
 export class EndpointPolicies {
   private readonly options: EndpointPoliciesOptions
@@ -50,20 +57,20 @@ export class EndpointPolicies {
     options.accessRules.watch(() => this.changed())
   }
 
-  /** `changed` hears of each call of `changed`. */
+  /** Registers a callback that runs on every call to `changed`. */
   watch(changed: (routeKey?: RouteKey) => void): void {
     this.watchers.push(changed)
   }
 
-  /** Filters run in the order in which their sources were added. */
+  /** Filters run in the order in which their providers were added. */
   add(source: FilterSource): void {
     this.sources.push(source)
     this.changed()
   }
 
   /**
-   * Something that decides over the endpoint has changed; without one, over any endpoint. What is
-   * open is then judged again.
+   * Invalidates an endpoint's policy, or all policies if `routeKey` is omitted. Open connections
+   * are then re-evaluated.
    */
   changed(routeKey?: RouteKey): void {
     if (routeKey === undefined) this.known.clear()
@@ -75,12 +82,12 @@ export class EndpointPolicies {
     return this.known.get(routeKey) ?? this.gather(routeKey)
   }
 
-  /** Whether any endpoint `passesTls`. */
+  /** Whether any endpoint uses TLS passthrough. */
   get hasTlsEndpoints(): boolean {
     return this.options.table.tlsEndpoints.size > 0
   }
 
-  /** The refusal of the first filter that takes no listener for the endpoint. */
+  /** Returns the reply of the first filter that rejects listeners for the endpoint. */
   listenerRefusal(routeKey: RouteKey): Verdict {
     let refusal: Verdict
     for (const filter of this.of(routeKey).filters) refusal ??= filter.listener?.()

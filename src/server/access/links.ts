@@ -17,19 +17,25 @@ import { hasOwnToken } from './port-token.ts'
 import type { RequestFilter } from './request-filter.ts'
 import { asksForWorker, pastWorker, standInWorker } from './service-workers.ts'
 
-/** Also matches where a careless program has put an `&` into the path, or escaped the sign. */
+/**
+ * Matches the share link query parameter, even if a buggy client put `&` in the path or escaped the
+ * separator.
+ */
 const PARAMETER = new RegExp(`([?&]|&amp;|%3[Ff])${LINK_PARAMETER}=([^&]*)(&?)`)
 
-/** The other cookies of Piko's may be those of a dashboard behind the tunnel. */
+/**
+ * Matches only share link cookies. Other Piko cookies may belong to a Piko dashboard behind the
+ * tunnel.
+ */
 const LINK_COOKIE = /^[\s=]*__host-piko-link/i
 
-/** The cookie outlasts its token, so that the browser learns why it is refused. */
+/** How long the cookie outlives its token, so that the user can be told why access is denied. */
 const REMEMBERED_MS = DAY_MS
 
-const ENDED = { title: 'This link has ended', text: 'Ask its sender for a new one.' }
+const ENDED = { title: 'This link is no longer valid', text: 'Ask the sender for a new link.' }
 const INVALID = {
-  title: 'This link does not work',
-  text: 'Check that you have copied all of it, or ask its sender for a new one.',
+  title: 'This link is invalid',
+  text: 'Check that you copied the whole link, or ask the sender for a new one.',
 }
 
 const LINKS_OFF = requestError(403, 'links are off: see proxy.links')
@@ -41,7 +47,9 @@ const ONLY_PAGES: LocalReply = {
   fields: { Allow: 'GET, HEAD' },
 }
 
-/** For every endpoint: with x-piko-endpoint, any service can be reached under any host. */
+/**
+ * Applies to every endpoint, because x-piko-endpoint makes any service reachable under any host.
+ */
 export const LINK_FILTER: RequestFilter = {
   response: (fields, _status, { request: { grant } }) => {
     const own = withoutForgedCookies(fields, LINK_COOKIE)
@@ -50,14 +58,15 @@ export const LINK_FILTER: RequestFilter = {
 }
 
 /**
- * Lets a browser carry a token of Piko's that is marked as a link (`auth/link-claim.ts`).
+ * Share links: lets a browser authenticate with a Piko token that has the link claim
+ * (`auth/link-claim.ts`).
  *
  *     GET /a?piko-link=<token> ─▶ 303 to /a, with the token in a cookie
- *     GET /a with the cookie   ─▶ the token of the request, which the later steps judge
+ *     GET /a with the cookie   ─▶ becomes the request's token, which later steps check
  *
- * The session is the token itself. So no node keeps state, a link works any number of times, and
- * whatever ends the token ends the session. Without `proxy.links` nothing is admitted, but the
- * token is still kept from services.
+ * The token itself is the session. Nodes therefore keep no state, a link can be used any number of
+ * times, and the session ends when the token expires or is revoked. If `proxy.links` is off, links
+ * grant no access, but their tokens are still hidden from services.
  */
 export class Links {
   private readonly gate: ProxyGate
@@ -68,7 +77,10 @@ export class Links {
     this.isOn = isOn
   }
 
-  /** `owner` is the tenant of the host's endpoint, if `proxy.hosts` names one. */
+  /**
+   * Processes a link token in the URL or cookie. `hostTenantId` is the tenant that `proxy.hosts`
+   * assigns to the host, if any.
+   */
   examine(check: AccessCheck, owner: string): Verdict | Promise<Verdict> {
     const { request } = check
     check.request = withoutLinks(request)
@@ -99,11 +111,14 @@ export class Links {
     })
   }
 
-  /** A session that does not count refuses nothing here: a rule may admit in another way. */
+  /**
+   * Resumes a session from the cookie. An invalid session is not rejected here, because a rule may
+   * still admit the request by another method.
+   */
   private resume(check: AccessCheck, token: string, owner: string): undefined | Promise<undefined> {
     const { request, clientAddress: address } = check
     const { method, fields } = request
-    // A sibling host is the same site, so browsers send the cookie for its pages, too.
+    // A sibling host is same-site, so browsers also send the cookie on requests from its pages.
     if (isOfOtherOrigin(fields, originOf(check)) && !isPageNavigation(method, fields)) {
       check.linkRefusal = { reply: OTHER_ORIGIN }
       return undefined
@@ -131,7 +146,8 @@ export class Links {
       if ('refused' in outcome) return outcome
       const { endpointId: named = '', isNamedByHost } = request
       const found = outcome.grant?.connect?.[0] ?? ''
-      // The label of a host has no case. The endpoint that it leads to is compared exactly, later.
+      // Host labels are case-insensitive. The resolved endpoint id is compared exactly in a later
+      // step.
       if (isNamedByHost ? found.toLowerCase() === named.toLowerCase() : found === named) {
         return outcome
       }
@@ -141,24 +157,28 @@ export class Links {
   }
 }
 
-/** Each endpoint has its own: several may share a host. */
+/** Each endpoint has its own cookie, because several endpoints may share a host. */
 function cookieOf({ endpointId = '' }: EdgeRequest): Cookie {
   return new Cookie(`link-${hash('sha256', endpointId.toLowerCase(), 'hex').slice(0, 16)}`)
 }
 
-/** The request as services and logs may see it. */
+/** Strips share link tokens from a request before it is forwarded or logged. */
 export function withoutLinks(request: EdgeRequest): EdgeRequest {
   let { target } = request
   let fields = withoutOwnCookies(request.fields, LINK_COOKIE)
-  // A service worker can show a page at the link's address without asking Piko.
+  // The token can appear in Referer, because a service worker can serve the link's URL without
+  // contacting Piko.
   if (PARAMETER.test(fieldValue(fields, 'referer') ?? '')) fields = withoutField(fields, 'referer')
   target = target.replace(PARAMETER, (_, before: string, __, after: string) => after && before)
-  // No link has two, so the rest need not be kept.
+  // A valid link never has the parameter twice, so drop everything from a second occurrence on.
   const second = target.search(PARAMETER)
   return { ...request, fields, target: second < 0 ? target : target.slice(0, second) }
 }
 
-/** Browsers read `//a` and `/\a` as the host `a` (WHATWG URL, "relative slash state"). */
+/**
+ * Builds a safe redirect target. Browsers would read `//a` and `/\a` as the host `a` (WHATWG URL,
+ * "relative slash state").
+ */
 function locationOf(target: string): string {
   const escaped = (sign: string): string => `%${sign.charCodeAt(0).toString(16).padStart(2, '0')}`
   return target.replace(/^[/\\]*/, '/').replaceAll(/[^!-~]/g, escaped)
@@ -169,8 +189,9 @@ function isLocal(host: string): boolean {
 }
 
 /**
- * Browsers keep a Secure cookie of trustworthy origins only. To those they also send
- * Sec-Fetch-Site, which tells of TLS that ended at a balancer that Piko knows nothing about.
+ * Whether the browser will store a Secure cookie, which requires a trustworthy origin. Browsers
+ * send Sec-Fetch-Site only to such origins, so it also reveals TLS terminated at a load balancer
+ * unknown to Piko.
  */
 function keepsCookie({ isSecure, request: { host, fields } }: AccessCheck): boolean {
   return isSecure || isLocal(host) || fieldValue(fields, 'sec-fetch-site') !== undefined
@@ -184,7 +205,8 @@ function refusalOf({ refused }: Denied, { method, fields }: EdgeRequest): LocalR
   const reply = DENIALS[refused]
   if (reply.status !== 401) return reply
   const hasEnded = refused === 'expired-token' || refused === 'revoked-token'
-  // The app's worker would serve the next link from its cache, and Piko would never see it.
+  // Replace the app's service worker. It would otherwise serve the next link from its cache, and
+  // Piko would never see it.
   if (hasEnded && asksForWorker(method, fields)) return standInWorker('')
   return forClient(reply, fields, hasEnded ? ENDED : INVALID)
 }

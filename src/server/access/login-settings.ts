@@ -7,37 +7,38 @@ import { clientTlsSection } from '../../net/tls/settings.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { claimList, type AccessRule } from './rules/settings.ts'
 
-const NOT_SECURE = 'must begin with https://; only localhost may have http://'
+const NOT_SECURE = 'must begin with https://; only localhost may use http://'
 
 const providerFields = {
   issuer: url({
     ifEmpty: 'deliberate',
     check: (issuer) => urlMistake('issuer', issuer),
-    help: 'URL of the OpenID provider, as the claim iss of its tokens has it.',
+    help: 'Issuer URL of the OIDC provider, exactly as it appears in the iss claim of its tokens.',
   }),
-  clientId: text({ ifEmpty: 'deliberate', help: 'Id that the provider has given Piko.' }),
+  clientId: text({ ifEmpty: 'deliberate', help: 'OAuth client id that the provider assigned to Piko.' }),
   ...orFile(
     'clientSecret',
     secret({
       ifEmpty: 'harmless',
       followsFile: true,
-      help: 'Secret that the provider has given Piko. A public client has none.',
+      help: 'OAuth client secret that the provider assigned to Piko. Omit it for a public client.',
     }),
   ),
   scopes: list({
     ifEmpty: 'harmless',
     default: ['openid', 'email', 'profile'],
-    help: 'Scopes that a login asks for. Some providers tell groups only with the scope groups.',
+    help: 'Scopes to request at login. Some providers include groups only if the groups scope is ' +
+      'requested.',
   }),
   idleTimeoutMs: duration({
     default: '8h',
     min: '1s',
-    help: 'How long a session lasts without a request.',
+    help: 'How long a session may go without a request before it expires.',
   }),
   lifetimeMs: duration({
     default: '24h',
     min: '1s',
-    help: 'How long a session lasts at most. Changes at the provider count from the next login.',
+    help: 'Maximum session lifetime. Changes at the provider take effect at the next login.',
   }),
   ...callerFields,
   tls: clientTlsSection('the provider'),
@@ -50,14 +51,14 @@ export const proxyLoginSection = section(
       ifEmpty: 'harmless',
       check: (written) => urlMistake('url', written) ?? pathMistake(written),
       help:
-        'URL of a host that leads to the proxy ports and serves logins only. Register it at the ' +
-        'provider, followed by /_piko/callback. By default proxy.public_url with piko-login in ' +
-        'place of the asterisk.',
+        'URL of a dedicated login host that points to the proxy ports. Register it, followed ' +
+          'by /_piko/callback, as the redirect URI at the provider. Defaults to ' +
+          'proxy.public_url with the asterisk replaced by piko-login.',
     }),
     ...providerFields,
   },
   {
-    help: 'The OpenID provider of the rules that allow login or oauth. login needs client_id.',
+    help: 'The OIDC provider for access rules that allow login or oauth. login requires client_id.',
     check: (login) => providerMistakes(login),
   },
 )
@@ -69,20 +70,20 @@ export const adminLoginSection = section(
       ifEmpty: 'harmless',
       check: (written) => urlMistake('url', written),
       help:
-        'URL at which browsers reach the admin ports. Register it at the provider, followed by ' +
-        '/_piko/callback.',
+        'URL at which browsers reach the admin ports. Register it, followed by ' +
+          '/_piko/callback, as the redirect URI at the provider.',
     }),
     ...providerFields,
     read: claimList(
       'harmless',
-      'Claims of the users who may read, as in {groups: [ops, dev]}: each of the claims, with ' +
-        'one of its values.',
+      'Claims that grant read access, such as {groups: [ops, dev]}. A user must have every ' +
+        'listed claim, with at least one of its values.',
     ),
-    write: claimList('harmless', 'Claims of the users who may read and change everything.'),
+    write: claimList('harmless', 'Claims that grant full read and write access.'),
   },
   {
     ifEmpty: 'deliberate',
-    help: 'Login to the dashboard at an OpenID provider. Programs then need a token of admin.auth.',
+    help: 'OIDC login for the dashboard. API clients then need an admin.auth token.',
     *check(login) {
       yield* providerMistakes(login)
       const { issuer, clientId, read, write } = login
@@ -90,8 +91,8 @@ export const adminLoginSection = section(
       if (issuer === '' && clientId === '' && (hasUsers || login.url !== '')) yield 'missing issuer'
       if (issuer === '') return
       if (clientId === '') yield 'missing client id'
-      if (login.url === '') yield 'missing url: the provider sends browsers back to it'
-      if (!hasUsers) yield 'missing read or write: name the claims of those who may log in'
+      if (login.url === '') yield 'missing url: the provider redirects browsers back to it'
+      if (!hasUsers) yield 'missing read or write: list the claims of the users who may log in'
     },
   },
 )
@@ -105,12 +106,16 @@ interface ProxyLoginSettings {
   readonly access: readonly AccessRule[]
 }
 
-/** Whether browsers can log in. An issuer alone serves `oauth`. */
+/**
+ * Whether browser login is configured. An issuer without a client id is only enough for `oauth`.
+ */
 export function hasLogin({ clientId }: Pick<LoginConfig, 'clientId'>): boolean {
   return clientId !== ''
 }
 
-/** The origin to which the provider sends browsers back; undefined if the settings give none. */
+/**
+ * Returns the origin of the OIDC redirect URI, or undefined if the settings do not determine one.
+ */
 export function callbackOrigin({ login, publicUrl }: ProxyLoginSettings): string | undefined {
   if (login.url !== '') return new URL(login.url).origin
   if (publicUrl === '') return undefined
@@ -118,7 +123,7 @@ export function callbackOrigin({ login, publicUrl }: ProxyLoginSettings): string
   return host.startsWith('*.') ? `${protocol}//piko-login${host.slice(1)}` : undefined
 }
 
-/** The mistakes of logins that involve other settings of the node. */
+/** Validates the login settings against the node's other settings. */
 export function* loginMistakes(config: {
   readonly cluster: { readonly secret: { readonly isSet: boolean } }
   readonly proxy: ProxyLoginSettings
@@ -126,7 +131,7 @@ export function* loginMistakes(config: {
 }): Generator<Diagnostic> {
   for (const at of ['proxy', 'admin'] as const) {
     if (!hasLogin(config[at].login) || config.cluster.secret.isSet) continue
-    const remedy = 'set the same on all nodes, as of openssl rand -hex 32'
+    const remedy = 'set the same secret on all nodes, e.g. from openssl rand -hex 32'
     yield { at, text: `${at}.login needs cluster.secret, which encrypts the sessions: ${remedy}` }
   }
   const mistake = proxyLoginMistake(config.proxy)
@@ -149,10 +154,10 @@ function proxyLoginMistake(proxy: ProxyLoginSettings): string | undefined {
   if (proxy.publicUrl === '') return undefined
   const publicUrl = new URL(proxy.publicUrl)
   if (!isSecureUrl(publicUrl)) {
-    return `browsers keep the cookie of proxy.login only over TLS: proxy.public_url ${NOT_SECURE}`
+    return `browsers store the proxy.login cookie only over TLS: proxy.public_url ${NOT_SECURE}`
   }
   const isShared = publicUrl.hostname === new URL(origin).hostname
-  return isShared ? 'proxy.login.url needs a host of its own, not that of public_url' : undefined
+  return isShared ? 'proxy.login.url must use a different host than public_url' : undefined
 }
 
 function* providerMistakes(
@@ -169,7 +174,7 @@ function* providerMistakes(
 
 function urlMistake(name: string, written: string): string | undefined {
   if (written === '') return undefined
-  if (/[*?#@]/.test(written)) return `${name} must not have *, ?, # or @`
+  if (/[*?#@]/.test(written)) return `${name} must not contain *, ?, # or @`
   return isSecureUrl(new URL(written)) ? undefined : `${name} ${NOT_SECURE}`
 }
 
@@ -178,7 +183,7 @@ function pathMistake(written: string): string | undefined {
   return hasPath ? 'url must not have a path: Piko adds /_piko/callback' : undefined
 }
 
-/** Whether browsers take the origin as trustworthy (W3C Secure Contexts §3.1). */
+/** Whether browsers treat the origin as trustworthy (W3C Secure Contexts §3.1). */
 export function isSecureUrl({ protocol, hostname }: URL): boolean {
   if (protocol === 'https:' || hostname.endsWith('.localhost')) return true
   return isLoopback(hostname.replace(/^\[|\]$/g, ''))

@@ -15,20 +15,23 @@ import type { AccessControl } from './access-control.ts'
 const KINDS = ['request', 'websocket', 'tcp', 'tls'] as const
 export type ConnectionKind = (typeof KINDS)[number]
 
-/** The exchange that carries what was admitted. */
+/** The exchange that carries an admitted request or connection. */
 export interface Endable {
   readonly requestBytes: number
   readonly responseBytes: number
-  /** Ends it so that the client cannot take it for complete. False: ask again in a second. */
+  /**
+   * Aborts the exchange in a way that the client cannot mistake for a complete response. Returns
+   * false if the caller must retry in a second.
+   */
   cut(why: LocalReply): boolean
 }
 
-/** A request, upgrade, TCP or TLS connection from its admission to its end. */
+/** A request, upgrade, TCP or TLS connection, tracked from admission until it closes. */
 export class OpenConnection implements Slotted {
   readonly check: AccessCheck
   readonly kind: ConnectionKind
   readonly exchange: () => Endable
-  /** Something has changed since it was judged last. */
+  /** True if something has changed since the connection was last evaluated. */
   isStale = false
   slot = 0
   private byteCount = -1
@@ -40,7 +43,7 @@ export class OpenConnection implements Slotted {
     this.kind = kind
   }
 
-  /** Forgets the proofs whose time is over. Bytes in either direction count as a use. */
+  /** Drops expired proofs. Traffic in either direction counts as activity for idle timeouts. */
   dropEndedProofs(nowMs: number): void {
     const { check } = this
     if (!check.proofs.some(({ endsAtMs }) => endsAtMs)) return
@@ -61,16 +64,16 @@ export interface OpenConnectionsOptions {
   readonly metrics: Metrics
 }
 
-/** Beyond so many changed endpoints in a second, all connections are judged. */
+/** If more endpoints than this change within a second, all connections are re-evaluated. */
 const CHANGED_MAX = 10_000
 
-/** The lines that one review logs. The metric counts all that it ends. */
+/** The maximum number of log lines per pass. The metric still counts every closed connection. */
 const LOGGED_MAX = 20
 
 /**
- * All that the proxy port of this process has admitted and that is not over. Once a second, what a
- * change concerns is judged again, and what would now be refused ends. Every change of a policy
- * comes here, so a feature that refuses new requests also ends the open ones.
+ * Tracks the open requests and connections on this process's proxy port. Once a second, those
+ * affected by a change are re-evaluated and closed if they would now be denied. Every policy change
+ * is reported here, so a feature that rejects new requests also closes open ones.
  */
 export class OpenConnections implements Ticking {
   private readonly options: OpenConnectionsOptions
@@ -83,7 +86,7 @@ export class OpenConnections implements Ticking {
     this.options = options
     this.endedCounts = options.metrics.counterFamily(
       'piko_proxy_access_ended_total',
-      'Open connections and responses that were ended because they lost their access, by kind.',
+      'Open connections and in-flight responses closed because they lost access, by kind.',
       ['kind'],
     )
     for (const kind of KINDS) this.endedCounts.with(kind)
@@ -99,7 +102,9 @@ export class OpenConnections implements Ticking {
     this.open.remove(connection)
   }
 
-  /** Something that decides over the endpoint has changed; without one, over any endpoint. */
+  /**
+   * Marks an endpoint's connections for re-evaluation, or all connections if `routeKey` is omitted.
+   */
   changed(routeKey?: RouteKey): void {
     if (routeKey !== undefined && this.changedEndpoints.size < CHANGED_MAX) {
       this.changedEndpoints.add(routeKey)
@@ -110,7 +115,9 @@ export class OpenConnections implements Ticking {
     this.review()
   }
 
-  /** Judges now, without waiting for the next second. Returns what it has ended. */
+  /**
+   * Re-evaluates connections now instead of at the next tick. Returns the connections it closed.
+   */
   review(): readonly OpenConnection[] {
     const { changedEndpoints, hasAllChanged } = this
     const nowMs = Date.now()

@@ -4,9 +4,10 @@ import { requestError } from '../../net/http/local-reply.ts'
 export const OTHER_ORIGIN = requestError(403, 'pages of other origins may not use this login')
 
 /**
- * Whether a page of another origin sent the request. SameSite does not keep such pages from using a
- * cookie: the endpoints below one domain are one site. WebSockets have Origin only; a form under
- * `Referrer-Policy: no-referrer` has the Origin `null`, so Sec-Fetch-Site goes first.
+ * Whether the request is cross-origin. SameSite cookies do not protect against this, because all
+ * endpoints under one domain are same-site. WebSocket handshakes carry only Origin. A form
+ * submitted under `Referrer-Policy: no-referrer` has the Origin `null`, so Sec-Fetch-Site is
+ * checked first.
  */
 export function isOfOtherOrigin(fields: Readonly<Fields>, ownOrigin: string): boolean {
   const site = fieldValue(fields, 'sec-fetch-site')
@@ -15,10 +16,10 @@ export function isOfOtherOrigin(fields: Readonly<Fields>, ownOrigin: string): bo
   return origin !== undefined && origin !== ownOrigin
 }
 
-/** Whether the request can change something (RFC 9110 §9.2.1), or opens a WebSocket. */
+/** Whether the request uses an unsafe method (RFC 9110 §9.2.1) or opens a WebSocket. */
 export function canAct(method: string, fields: Readonly<Fields>): boolean {
   if (method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS') return true
-  // In HTTP/2 a WebSocket has no Upgrade field (RFC 8441 §5).
+  // An HTTP/2 WebSocket has no Upgrade header (RFC 8441 §5).
   return (
     (fieldValue(fields, 'upgrade') ?? fieldValue(fields, 'sec-websocket-version')) !== undefined
   )

@@ -14,10 +14,16 @@ import type { Proof } from './access-method.ts'
 import type { Verdict } from './access-request.ts'
 import { callerOf } from './caller.ts'
 
-/** Refusals that show a token to be for someone else, such as the service. */
+/**
+ * A failure on one of these claims shows that the token is meant for someone else, such as the
+ * service.
+ */
 const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud', UNKNOWN_ISSUER])
 
-/** Operators and tenants sign the tokens of their own keys, so they vouch for the address. */
+/**
+ * Caller settings for statically configured keys. The operator or tenant signs these tokens, so the
+ * email claim is trusted.
+ */
 const OWN_KEYS: CallerSettings = {
   nameClaim: '',
   emailClaim: '',
@@ -27,10 +33,13 @@ const OWN_KEYS: CallerSettings = {
 
 const NAMELESS: Proof = { way: 'token', caller: undefined }
 
-/** Piko's own token at the proxy port. It decides where no rule does, and where one allows it. */
+/**
+ * Authenticates Piko tokens on the proxy port. Applies when no access rule matches, or when a rule
+ * allows `token`.
+ */
 export class PortToken {
   private readonly gate: ProxyGate
-  /** A grant is cached with its token. */
+  /** Caches the proof for each grant. A grant lives as long as its token is cached. */
   private readonly proofs = new WeakMap<Grant, Proof>()
 
   constructor(gate: ProxyGate) {
@@ -38,8 +47,8 @@ export class PortToken {
   }
 
   /**
-   * Verifies the token, and finds the tenant. It refuses only a tenant that does not exist, since a
-   * rule may admit the request in another way.
+   * Verifies the token and determines the tenant. Only an unknown tenant is rejected here, since a
+   * rule may still admit the request by another method.
    */
   examine(check: AccessCheck): Verdict | Promise<Verdict> {
     const { gate } = this
@@ -52,7 +61,7 @@ export class PortToken {
     const credentials = findCredentials(request.fields, check.clientAddress)
     return whenKnown(this.verify(credentials, request.host, owner), (outcome) => {
       check.token = { credentials, outcome }
-      // A token that is refused names no tenant.
+      // The tenant claim of a rejected token is not trusted.
       check.tenantId =
         'refused' in outcome
           ? owner || credentials.tenantId || gate.tenantOf(request.host)
@@ -62,14 +71,17 @@ export class PortToken {
     })
   }
 
-  /** The token of an open connection may have been revoked since. Only a link expires. */
+  /**
+   * Checks whether an open connection's token has since been revoked. Expiry is enforced only for
+   * share links.
+   */
   recall(check: AccessCheck): undefined {
     const { token } = check
     if (token === undefined || check.opening === undefined) return
     check.token = { ...token, outcome: this.gate.recall(token.outcome) }
   }
 
-  /** The refusal of `proxy.auth`; undefined if it admits the request. */
+  /** Enforces `proxy.auth`. Returns the denial, or undefined if the request is authorized. */
   refusal(check: AccessCheck): Verdict {
     const denied = denialOf(check)
     const { linkRefusal, opening } = check
@@ -80,8 +92,8 @@ export class PortToken {
   }
 
   /**
-   * The refusal of a token of Piko's that is not valid, where none is needed. Its tenant is
-   * unknown, so the request may be meant for another endpoint of this name.
+   * Rejects an invalid Piko token even where no token is required. Its tenant cannot be determined,
+   * so the request may be meant for another tenant's endpoint with the same name.
    */
   doubt(check: AccessCheck): Verdict {
     const { token, opening } = check
@@ -90,12 +102,15 @@ export class PortToken {
     return isSettled ? undefined : this.refuse(check, token.outcome)
   }
 
-  /** For a rule that allows `token`; undefined unless a valid token covers the endpoint. */
+  /**
+   * Returns the proof for a rule that allows `token`, or undefined unless a valid token covers the
+   * endpoint.
+   */
   proofOf(check: AccessCheck): Proof | undefined {
     const grant = grantOf(check)
     const text = check.token?.credentials.token
     if (grant === undefined || typeof text !== 'string' || denialOf(check)) return undefined
-    // A tenant signs its own tokens, so it could take any name at an endpoint that all share.
+    // A tenant signs its own tokens, so on a shared endpoint it could claim any identity.
     if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return NAMELESS
     const known = this.proofs.get(grant)
     if (known !== undefined) return known
@@ -105,7 +120,10 @@ export class PortToken {
     return proof
   }
 
-  /** `owner` is the tenant of the host's endpoint, if a rule names one: no other gets through. */
+  /**
+   * `hostTenantId` is the tenant that a host rule assigns to the host, if any. All other tenants
+   * are rejected.
+   */
   private verify(
     credentials: Credentials,
     host: string,
@@ -118,7 +136,10 @@ export class PortToken {
     return this.gate.examine({ ...credentials, tenantId: owner }, host)
   }
 
-  /** Counts the refusal. An agent or a command at the wrong port must not blame its token. */
+  /**
+   * Counts the denial and builds the reply. An agent or CLI that connected to the wrong port is
+   * told so, or it would suspect its token.
+   */
   private refuse({ request, opening }: AccessCheck, denied: Denied): LocalReply {
     if (opening === undefined) this.gate.refuse(denied)
     const reply = DENIALS[denied.refused]
@@ -126,27 +147,27 @@ export class PortToken {
   }
 }
 
-/** The grant of a token that was verified. */
+/** Returns the grant of the request's token, if the token was verified. */
 export function grantOf({ token }: AccessCheck): Grant | undefined {
   return token === undefined || 'refused' in token.outcome ? undefined : token.outcome.grant
 }
 
-/** Whether the port has no keys that could have verified a token. */
+/** Whether the port has no keys with which to verify a token. */
 export function lacksKeys({ token }: AccessCheck): boolean {
   return token === undefined || (!('refused' in token.outcome) && token.outcome.grant === undefined)
 }
 
-/** Whether the request has a bearer token, whoever it is for. */
+/** Whether the request has a bearer token, for Piko or for anyone else. */
 export function hasBearer({ token }: AccessCheck): boolean {
   return typeof token?.credentials.token === 'string'
 }
 
-/** Whether the request has a bearer token of Piko's, valid or not. */
+/** Whether the request has a Piko bearer token, valid or not. */
 export function hasOwnToken({ token }: AccessCheck): boolean {
   return token !== undefined && mayBeOwn(token)
 }
 
-/** Whether Authorization has a token that no service may see. */
+/** Whether the Authorization header holds a Piko token, which must be hidden from the service. */
 export function isInAuthorization({ token }: AccessCheck): boolean {
   return token?.credentials.field === 'authorization' && mayBeOwn(token)
 }
@@ -162,7 +183,9 @@ function denialOf({ token, request: { endpointId } }: AccessCheck): Denied | und
     : notPermitted(grant, 'connect', endpointId)
 }
 
-/** Whether the token is one of Piko's, valid or not, or may be while the keys cannot tell. */
+/**
+ * Whether the token is a Piko token, valid or not. Also true while the keys cannot rule that out.
+ */
 function mayBeOwn({ credentials, outcome }: ExaminedToken): boolean {
   if (!('refused' in outcome)) return outcome.grant !== undefined
   return typeof credentials.token === 'string' && !isForeign(outcome)

@@ -14,13 +14,14 @@ export const PUBLIC_NEIGHBOUR = requestError(
 
 export interface Neighbourhood {
   readonly rulesOf: (endpointId: string) => readonly AccessRule[]
-  /** Whether `proxy.auth` admits everybody. */
+  /** Whether `proxy.auth` allows unauthenticated requests. */
   readonly isOpen: boolean
 }
 
 /**
- * The endpoints of a host with paths are one origin to browsers, so the scripts of each can use the
- * sessions of all. This finds one beside `endpointId` that is public without `share_origin`.
+ * Finds another endpoint on the same host that is public and does not set `share_origin`. To a
+ * browser, all endpoints of a path-routed host are one origin, so scripts from any of them can use
+ * the sessions of all.
  */
 export function publicNeighbour(
   paths: readonly PathTarget[],
@@ -38,7 +39,7 @@ export function publicNeighbour(
   })
 }
 
-/** Hosts at which the rules of the file already show that every login would be refused. */
+/** Reports hosts on which the configured rules would cause every login session to be rejected. */
 export function* sharedOriginMistakes(
   { hosts, access }: { hosts: readonly HostRule[]; access: readonly AccessRule[] },
   { isOpen, hasNamespaces }: { isOpen: boolean; hasNamespaces: boolean },
@@ -54,8 +55,8 @@ export function* sharedOriginMistakes(
       const other = publicNeighbour(paths, endpointId, { rulesOf, isOpen })?.endpointId
       if (other === undefined) continue
       const text =
-        `hosts: at ${host}, the pages of the public endpoint ${other} could use the logins of ` +
-        `${endpointId}; give it a host of its own, or set share_origin in its rule`
+        `hosts: on ${host}, pages of the public endpoint ${other} could use the login ` +
+          `sessions of ${endpointId}; move it to its own host, or set share_origin in its rule`
       yield { at: 'proxy', text }
     }
   }

@@ -1,18 +1,19 @@
 import type { Fields } from '../../http/fields.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 
-/** The part of a feature that decides over the traffic of an endpoint, whoever calls. */
+/** Hooks through which a feature filters an endpoint's traffic, regardless of the caller. */
 export interface RequestFilter {
   /**
-   * Sees what rules and token have admitted. A TLS client gets an alert in place of the reply.
-   * It is asked again for as long as the connection is open, also after its source has given
-   * another filter. So it neither waits nor counts.
+   * Runs for requests that passed the rules and the token check. A TLS client gets a TLS alert
+   * instead of the reply. It is called again whenever the open connection is re-evaluated, even
+   * after its provider has returned a different filter, so it must be synchronous and must not
+   * count requests.
    */
   request?(asked: AccessRequest): Verdict
-  /** The fields of an admitted request without those that no service may see. */
+  /** Removes headers that must not reach the service from an admitted request. */
   hide?(fields: Readonly<Fields>): Readonly<Fields>
-  /** The fields that the client gets with the response of a service. Connections have none. */
+  /** Rewrites the service's response headers. Not called for TCP or TLS connections. */
   response?(fields: Fields, status: number, asked: AccessRequest): Fields
-  /** Runs when a listener registers for the endpoint, or renews its token. */
+  /** Runs when a listener registers for the endpoint or renews its token. */
   listener?(): Verdict
 }

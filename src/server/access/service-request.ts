@@ -6,8 +6,8 @@ import { callerFields, withoutNamed, withoutReserved } from './caller-fields.ts'
 import { grantOf, isInAuthorization } from './port-token.ts'
 
 /**
- * An admitted request as its service gets it: without credentials of Piko's, without the fields
- * that no client may set, and with those that name the caller.
+ * Builds the request that is forwarded to the service. Removes Piko's credentials and the headers
+ * that clients may not set, and adds the caller's identity headers.
  */
 export function serviceRequest(check: AccessCheck): EdgeRequest {
   const { request, policy, token, tenantId, caller, proofs } = check
@@ -17,7 +17,8 @@ export function serviceRequest(check: AccessCheck): EdgeRequest {
   }
   const passed = proofs.find(({ serviceFields }) => serviceFields)?.serviceFields
   const named = policy.rules.length === 0 ? undefined : callerFields(caller)
-  // Member by member: a spread that adds members costs more than all else that a rule does.
+  // Copy each property explicitly: a spread that adds properties costs more than the rest of rule
+  // evaluation.
   return {
     protocol: request.protocol,
     method: request.method,
@@ -45,13 +46,16 @@ function clientFields(check: AccessCheck): Readonly<Fields> {
   }
   if (policy.rules.length > 0) fields = withoutReserved(fields, policy.rules)
   if (check.mount !== undefined) fields = withoutNamed(fields, PATH_FIELDS)
-  // forwardedHead removes the other field that can carry the token.
+  // buildForwardedHead removes the other header that can carry the token.
   if (isInAuthorization(check)) fields = withoutField(fields, 'authorization')
   for (const filter of policy.filters) fields = filter.hide?.(fields) ?? fields
   return fields
 }
 
-/** The fields of `one` whose names `other` has, too: what neither of two methods has removed. */
+/**
+ * Keeps the headers of `first` whose names are also in `second`, that is, those that neither access
+ * method removed.
+ */
 function inBoth(one: Readonly<Fields>, other: Readonly<Fields>): Fields {
   const names = new Set(other.filter((_, i) => i % 2 === 0))
   return one.filter((_, i) => names.has(one[i - (i % 2)] as string))

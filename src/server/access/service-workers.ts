@@ -3,17 +3,20 @@ import { browserPage } from '../../net/http/browser-page.ts'
 import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
 
 /**
- * An app whose service worker serves its pages from a cache never loads one from Piko, so nothing
- * would lead it to the login. But with each page, the browser asks whether the worker's script has
- * changed (Service Workers, "Soft Update"). Without a session it gets this script. It handles no
- * request, so the pages that it reloads reach Piko. After the login the same question brings the
- * app's own script back. Caches, storage and push subscriptions stay.
+ * A placeholder service worker that sends a logged-out user to the login page.
  *
- * It replaces a worker only, and only while somebody looks at the app: browsers also ask in the
- * background, where the app's worker must go on receiving its push messages.
+ * An app whose service worker serves pages from a cache never loads one through Piko, so it would
+ * never be redirected to log in. However, on each page load the browser checks the worker script
+ * for updates (Service Workers, "Soft Update"). Without a session, it gets this script instead. The
+ * script has no fetch handler, so the pages it reloads reach Piko. After login, the next update
+ * check restores the app's own script. Caches, storage and push subscriptions are preserved.
+ *
+ * The script installs only over an existing worker, and only while a page of the app is visible.
+ * Browsers also check for updates in the background, when the app's worker must keep receiving push
+ * messages.
  */
 const standInScript = (prefix: string): string =>
-  `// Piko: this stands in for the app's worker until you have signed in.
+  `// Piko: this replaces the app's service worker until you have signed in.
 const visible = async () =>
   (await clients.matchAll({ type: 'window', includeUncontrolled: true })).filter(
     (page) => page.visibilityState === 'visible' && page.url.startsWith(registration.scope),
@@ -27,7 +30,7 @@ addEventListener('install', (event) => {
 addEventListener('activate', (event) => {
   event.waitUntil(visible().then((pages) => {
     for (const page of pages) {
-      // To go to its own URL does not reload a page with a fragment.
+      // Navigating to the current URL does not reload a page that has a fragment.
       const path = page.url.slice(location.origin.length + ${prefix.length})
       const login = '${prefix}/_piko/login?return=' + encodeURIComponent(path)
       page.navigate(path.includes('#') ? login : page.url).catch(() => {})
@@ -36,7 +39,7 @@ addEventListener('activate', (event) => {
 })
 `
 
-/** `prefix` is the path of the app under a host with paths. */
+/** Serves the placeholder worker. `prefix` is the app's path prefix on a path-routed host. */
 export function standInWorker(prefix: string): LocalReply {
   return {
     ...localReply(
@@ -44,7 +47,7 @@ export function standInWorker(prefix: string): LocalReply {
       {
         'Content-Type': 'text/javascript; charset=utf-8',
         'Cache-Control': 'no-store',
-        // The app's worker may have a scope above its script.
+        // The app's worker may be registered with a scope broader than its script's directory.
         'Service-Worker-Allowed': '/',
       },
       standInScript(prefix),
@@ -58,8 +61,9 @@ export function asksForWorker(method: string, fields: Readonly<Fields>): boolean
 }
 
 /**
- * A redirect of the login in a form that survives a service worker. One that loads a page by
- * `fetch(url)` would follow the redirect itself, and the browser would show a network error.
+ * Converts a login redirect into a page with a Refresh header if a service worker made the request.
+ * A worker that loads pages with `fetch(url)` would follow the redirect itself, and the browser
+ * would show a network error.
  */
 export function pastWorker(reply: LocalReply, fields: Readonly<Fields>): LocalReply {
   const { Location: href, ...others } = reply.fields ?? {}

@@ -3,20 +3,23 @@ import { NetworkSet } from '../../net/limits/network-set.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 import type { AccessRule } from './rules/settings.ts'
 
-/** A TCP port that leads to one endpoint. Its clients show no credentials. */
+/** A TCP port that forwards to one endpoint. Its clients present no credentials. */
 export interface TcpPort {
   readonly endpointId: string
-  /** '' without a tenant. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** Tells a tenant that was made at run time from a later one with its id. */
+  /** Distinguishes a tenant created at run time from a later tenant with the same id. */
   readonly incarnation?: string | undefined
   readonly networks: readonly string[]
   readonly isPublic: boolean
-  /** In milliseconds since 1970; undefined for never. */
+  /** When the port expires (Unix time in ms). Undefined if it never does. */
   readonly untilMs?: number | undefined
 }
 
-/** The port by which a connection has come, as it is now; undefined after its end. */
+/**
+ * Returns the current state of the port on which a connection arrived, or undefined once the port
+ * is closed.
+ */
 export type PortLookup = () => TcpPort | undefined
 
 const ENDED = requestError(403, 'the port is closed')
@@ -29,12 +32,18 @@ const MAY_BE_HTTP = requestError(
 
 const networkSets = new WeakMap<TcpPort, NetworkSet>()
 
-/** Whether the port stands in for a token. The clients of any other port are anonymous. */
+/**
+ * Whether the port is public or has an IP allowlist, either of which replaces a token. Clients of
+ * any other port are treated as unauthenticated.
+ */
 export function namesClients({ isPublic, networks }: TcpPort): boolean {
   return isPublic || networks.length > 0
 }
 
-/** Whether the port still leads to what is asked for, and is open to the client's address. */
+/**
+ * Rejects the connection unless the port still forwards to the requested endpoint and allows the
+ * client IP.
+ */
 export function portRefusal(port: TcpPort | undefined, asked: AccessRequest): Verdict {
   const { request, tenantId, clientAddress, isDoubtful } = asked
   if (port === undefined || port.endpointId !== request.endpointId) return ENDED
@@ -46,8 +55,9 @@ export function portRefusal(port: TcpPort | undefined, asked: AccessRequest): Ve
 }
 
 /**
- * Why a port cannot stand in for the token that a rule asks for. Under such a rule a web server
- * believes the headers that name the caller, and a client that sends raw bytes could write them.
+ * Checks whether a port may replace the token that a rule requires. It may not if the service could
+ * be a web server: under such a rule the server trusts the identity headers, which a raw TCP client
+ * could forge.
  */
 export function standInRefusal(rule: AccessRule, mayBeHttp: boolean): LocalReply | undefined {
   if (rule.claims.length > 0) return NEEDS_CLAIMS

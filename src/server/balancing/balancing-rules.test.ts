@@ -6,7 +6,7 @@ function kindOf(rules: BalancingRules, endpointId: string, tenantId = ''): strin
   return rules.affinityOf(routeKeyOf(tenantId, endpointId))?.kind
 }
 
-test('BalancingRules: the first rule that matches the endpoint counts, whatever its tenant', () => {
+test('BalancingRules: the first rule that matches the endpoint wins, regardless of tenant', () => {
   const rules = new BalancingRules({
     routes: [],
     affinity: [
@@ -23,7 +23,7 @@ test('BalancingRules: the first rule that matches the endpoint counts, whatever 
   expect(kindOf(rules, 'my-mcp-search')).toBe(undefined)
 })
 
-test('BalancingRules: new rules replace what was known of an endpoint', () => {
+test("BalancingRules: reconfiguring replaces an endpoint's previous rules", () => {
   const rules = new BalancingRules({ affinity: [{ endpoint: '*', mode: 'client' }], routes: [] })
   expect(kindOf(rules, 'shop')).toBe('client')
   rules.configure({ affinity: [{ endpoint: '*', mode: 'mcp' }], routes: [] })

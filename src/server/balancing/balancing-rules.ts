@@ -11,16 +11,16 @@ export interface BalancingSettings {
   readonly routes: readonly RouteRule[]
 }
 
-/** The rules for one endpoint; see `affinityOf` and `routesOf`. */
+/** The load balancing rules for one endpoint. See `getAffinity` and `getRoutes`. */
 export interface EndpointBalancing {
   readonly affinity: AffinityMode | undefined
   readonly routes: readonly LabelRoute[]
 }
 
-/** Rules in the order of the configuration, each with the pattern of its endpoints. */
+/** Rules in configuration order, each paired with its endpoint pattern. */
 type Rules<Rule> = readonly (readonly [RegExp, Rule])[]
 
-/** The operator's rules for the choice between the listeners of an endpoint. */
+/** The operator's rules for load balancing across an endpoint's listeners. */
 export class BalancingRules {
   private affinity: Rules<AffinityMode> = []
   private routes: Rules<LabelRoute> = []
@@ -32,18 +32,21 @@ export class BalancingRules {
   configure({ affinity, routes }: BalancingSettings): void {
     this.affinity = affinity.map(({ endpoint, mode: text }) => {
       const mode = parseAffinityMode(text)
-      assert(mode !== undefined, 'a configured mode was checked')
+      assert(mode !== undefined, 'configured affinity modes have already been validated')
       return [endpointPattern(endpoint), mode]
     })
     this.routes = routes.map((rule) => [endpointPattern(rule.endpoint), labelRouteOf(rule)])
   }
 
-  /** `proxy.affinity`. Undefined without a rule: then the listeners of the endpoint decide. */
+  /**
+   * Returns the endpoint's `proxy.affinity` mode. Undefined if no rule matches, in which case its
+   * listeners choose the mode.
+   */
   affinityOf(routeKey: RouteKey): AffinityMode | undefined {
     return matching(this.affinity, routeKey)[0]
   }
 
-  /** `proxy.routes` */
+  /** Returns the `proxy.routes` entries that match the endpoint. */
   routesOf(routeKey: RouteKey): readonly LabelRoute[] {
     return matching(this.routes, routeKey)
   }

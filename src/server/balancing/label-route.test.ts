@@ -29,7 +29,7 @@ const LISTENERS = {
   plain: [],
 } as const
 
-/** The listeners that a request with these fields is meant for. */
+/** Returns the listeners selected for a request with these headers. */
 function meant(...fields: Fields): string[] {
   const isMeant = listenersFor(ROUTES, fields)
   return Object.entries(LISTENERS)
@@ -37,18 +37,18 @@ function meant(...fields: Fields): string[] {
     .map(([name]) => name)
 }
 
-test('listenersFor: the first route that matches leads to listeners with all its labels', () => {
+test('buildListenerFilter: the first matching route selects the listeners that have all its labels', () => {
   expect(meant('X-CANARY', 'yes')).toEqual(['canary'])
   expect(meant('X-Region', 'mars')).toEqual(['european'])
   expect(meant('X-Region', 'eu', 'X-Canary', 'yes')).toEqual(['canary'])
 })
 
-test('listenersFor: other requests are meant for listeners to which no route leads', () => {
+test('buildListenerFilter: unmatched requests go to the listeners that no route selects', () => {
   expect(meant()).toEqual(['stable', 'plain'])
   expect(meant('X-Canary', 'no')).toEqual(['stable', 'plain'])
 })
 
-test('routedLabels: only labels that routes name are told to other nodes', () => {
+test('selectRoutedLabels: only labels used by routes are advertised to other nodes', () => {
   const labels = new Map(LISTENERS.european)
   expect([...routedLabels(ROUTES, labels).keys()]).toEqual(['version', 'region'])
   expect(routedLabels([], labels).size).toBe(0)

@@ -2,11 +2,11 @@ import type { ListenerTraits } from '../../cluster/listener-traits.ts'
 import { fieldValue, type Fields } from '../../http/fields.ts'
 import type { RouteRule } from './settings.ts'
 
-/** Leads requests with a certain field to the listeners with certain labels. */
+/** Routes requests with a given header to the listeners with given labels. */
 export interface LabelRoute {
-  /** The name of the field, in lower case. */
+  /** The lowercase header name. */
   readonly header: string
-  /** '' for any value. */
+  /** Empty matches any value. */
   readonly value: string
   readonly labels: ReadonlyMap<string, string>
 }
@@ -19,8 +19,8 @@ export function labelRouteOf({ match, labels }: RouteRule): LabelRoute {
 }
 
 /**
- * The listeners that a request is meant for. The first route that matches it names their labels;
- * without one, they are those to which no route leads.
+ * Returns a predicate for the listeners that should serve a request. The first matching route
+ * selects listeners by label. If no route matches, the listeners that no route selects are used.
  */
 export function listenersFor(
   routes: readonly LabelRoute[],
@@ -31,14 +31,14 @@ export function listenersFor(
   return (listener) => !routes.some((route) => leadsTo(route, listener))
 }
 
-/** The labels of a listener by which routes tell listeners apart. */
+/** Returns the subset of a listener's labels that the routes refer to. */
 export function routedLabels(
   routes: readonly LabelRoute[],
   labels: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> {
   const names = new Set(routes.flatMap((route) => [...route.labels.keys()]))
   const routed = [...labels].filter(([name]) => names.has(name))
-  // Gossip has little room, and the labels that a route asks for must have it.
+  // Gossip values are small, so put the labels that a route matches first to make sure they fit.
   const asked = routed.filter(([name, value]) => routes.some((to) => to.labels.get(name) === value))
   return new Map([...asked, ...routed])
 }

@@ -6,33 +6,41 @@ import type { LocalReply } from '../../net/http/local-reply.ts'
 import { tagCookie, withMcpTag } from './session-fields.ts'
 import type { SessionTags } from './session-tags.ts'
 
-/** The parts of a request that decide about its listener. */
+/** The request attributes that determine which listener serves it. */
 export interface ChoiceFacts {
   readonly routeKey: RouteKey
   readonly mode: AffinityMode
-  /** See ListenerSearch. */
+  /** The hash of the affinity key, if any. See ListenerCriteria. */
   readonly keyHash: number | undefined
-  /** Names the listener of the request's session; '' for a request without a session. */
+  /** Identifies the listener that holds the request's session. Empty if there is no session. */
   readonly sessionTag: string
-  /** Whether the client speaks TLS. */
+  /** Whether the client uses TLS. */
   readonly isSecure: boolean
   readonly tags: SessionTags
-  /** Whether the request should go to a listener, if one is there for which this is true. */
+  /**
+   * Matches the listeners that should get the request, provided that at least one of them exists.
+   */
   readonly isMeant: ((target: ListenerTarget) => boolean) | undefined
 }
 
 const ANY = (): boolean => true
 
-/** The choice between the listeners of an endpoint for one request, where it is not free. */
+/**
+ * Per-request listener selection state, for endpoints with session affinity, label routes, weights
+ * or priorities.
+ */
 export class ListenerChoice {
   readonly mode: AffinityMode
   readonly keyHash: number | undefined
-  /** See ChoiceFacts. */
+  /** See SelectorInput. */
   readonly isMeant: (target: ListenerTarget) => boolean
   private readonly facts: ChoiceFacts
-  /** The listener that got the request last; '' if its node does not tell listeners apart. */
+  /**
+   * The listener that the request was last sent to. Empty if its node does not advertise individual
+   * listeners.
+   */
   pickedId = ''
-  /** The listeners of a network that could not reach the target of this connection. */
+  /** The network's listeners that failed to reach this connection's target. */
   passedOver: readonly string[] | undefined
 
   constructor(facts: ChoiceFacts) {
@@ -46,18 +54,24 @@ export class ListenerChoice {
     return this.facts.sessionTag !== ''
   }
 
-  /** Whether no other listener can have the request: its service would not know the session. */
+  /**
+   * Whether the request must go to its session's listener, because no other service would know the
+   * session.
+   */
   get isBound(): boolean {
     return this.hasSession && this.mode.kind === 'mcp'
   }
 
-  /** The listener of the request's session; undefined when it is gone. */
+  /** Returns the listener that holds the request's session, or undefined if it has disconnected. */
   sessionListener(listeners: EndpointListeners): ListenerTarget | undefined {
     const { routeKey, sessionTag, tags } = this.facts
     return tags.find(routeKey, listeners, sessionTag)
   }
 
-  /** The fields of the response, with what leads the client's next requests to this listener. */
+  /**
+   * Adds the affinity tag to the response headers, so that the client's next requests reach the
+   * same listener.
+   */
   marked(fields: Fields): Fields {
     const { mode, pickedId } = this
     if (pickedId === '' || (mode.kind !== 'mcp' && mode.kind !== 'cookie')) return fields
@@ -70,8 +84,8 @@ export class ListenerChoice {
 }
 
 /**
- * The response to a request of an MCP session whose listener is gone. A client that gets it begins
- * a new session (Model Context Protocol, transports, session management).
+ * The reply for an MCP session whose listener has disconnected. It makes the client start a new
+ * session (Model Context Protocol, transports, session management).
  */
 export const SESSION_GONE: LocalReply = {
   status: 404,

@@ -15,24 +15,24 @@ export interface ListenerChoicesOptions {
   readonly tags: SessionTags
 }
 
-/** The client of a request, as trusted proxies name it. */
+/** A request's client, as reported by trusted proxies. */
 interface BalancedClient {
   readonly namedAddress: string
-  /** Whether the client speaks TLS. */
+  /** Whether the client uses TLS. */
   readonly isSecure: boolean
 }
 
-/** Finds out for which requests the choice of a listener is not free. */
+/** Creates a ListenerSelector for each request that cannot go to just any upstream. */
 export class ListenerChoices {
   private readonly options: ListenerChoicesOptions
-  /** The mode that the listeners of each endpoint ask for, read once. */
+  /** Caches the parsed affinity mode that each endpoint's listeners request. */
   private readonly modes = new WeakMap<EndpointListeners, AffinityMode>()
 
   constructor(options: ListenerChoicesOptions) {
     this.options = options
   }
 
-  /** Undefined: any upstream may have the request. */
+  /** Returns undefined if any upstream may serve the request. */
   of(
     routeKey: RouteKey,
     { affinity: rule, routes }: EndpointBalancing,
@@ -61,7 +61,10 @@ export class ListenerChoices {
   }
 }
 
-/** The affinity of an endpoint: that of the operator's rule, else that of its listeners. */
+/**
+ * Returns an endpoint's affinity mode. The operator's rule overrides the mode that its listeners
+ * request.
+ */
 export function affinityModeOf(
   rule: AffinityMode | undefined,
   listeners: EndpointListeners | undefined,
@@ -74,7 +77,7 @@ function sessionTagOf({ kind, name }: AffinityMode, fields: Readonly<Fields>): s
   return kind === 'mcp' ? mcpTagOf(fields) : ''
 }
 
-/** Requests with the same key go to the same listener. */
+/** Returns the affinity key. Requests with the same key go to the same listener. */
 function keyOf(
   { kind, name }: AffinityMode,
   fields: Readonly<Fields>,

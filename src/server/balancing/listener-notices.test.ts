@@ -27,7 +27,7 @@ function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstr
   }
 }
 
-/** The node `me`, connected as in process-parts.ts. `told` are the listeners that others know. */
+/** The node `me`, wired as in process-parts.ts. `told` lists the advertised listeners. */
 function world() {
   const registry = new EndpointRegistry()
   const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
@@ -58,14 +58,14 @@ const B = 'b'.repeat(32)
 const KEY_A = listenerKey({ routeKey: SHOP, listenerId: A })
 const KEY_B = listenerKey({ routeKey: SHOP, listenerId: B })
 
-test('ListenerNotices: listeners that ask for nothing are not told apart', () => {
+test('ListenerAdvertiser: listeners with default settings are not advertised individually', () => {
   const { registry, told } = world()
   registry.add(SHOP, tunnel(A))
   registry.add(SHOP, tunnel(B))
   expect(told).toEqual(new Map())
 })
 
-test('ListenerNotices: all listeners are told when one of this node asks for an affinity', () => {
+test('ListenerAdvertiser: advertises all listeners when a local one requests affinity', () => {
   const { registry, told } = world()
   registry.add(SHOP, tunnel(A))
   const remove = registry.add(SHOP, tunnel(B, 'mcp'))
@@ -79,7 +79,7 @@ test('ListenerNotices: all listeners are told when one of this node asks for an 
   expect(told).toEqual(new Map())
 })
 
-test('ListenerNotices: all listeners are told when one has a weight of its own', () => {
+test('ListenerAdvertiser: advertises all listeners when one has a custom weight', () => {
   const { registry, told } = world()
   registry.add(SHOP, tunnel(A))
   registry.add(SHOP, tunnel(B, 'none', 0))
@@ -89,7 +89,7 @@ test('ListenerNotices: all listeners are told when one has a weight of its own',
   ])
 })
 
-test('ListenerNotices: what an operator set goes before what the listener asks for', () => {
+test("ListenerAdvertiser: an operator's override takes precedence over the listener's settings", () => {
   const { registry, told, notices } = world()
   notices.setShare(B, { weight: 10 })
   registry.add(SHOP, tunnel(A))
@@ -101,7 +101,7 @@ test('ListenerNotices: what an operator set goes before what the listener asks f
   expect(told.get(KEY_B)).toBe('weight=50')
 })
 
-test('ListenerNotices: the same when one of another node asks for it', () => {
+test('ListenerAdvertiser: advertises all listeners when a remote one requests affinity', () => {
   const { registry, told, table } = world()
   registry.add(SHOP, tunnel(A))
   table.upserted('n1', KEY_B, 'weight=100&affinity=mcp', 0)
@@ -110,7 +110,7 @@ test('ListenerNotices: the same when one of another node asks for it', () => {
   expect(told).toEqual(new Map())
 })
 
-test('ListenerNotices: a rule of the operator counts as soon as it is there', () => {
+test('ListenerAdvertiser: a new operator rule takes effect immediately', () => {
   const { registry, told, notices } = world()
   registry.add(SHOP, tunnel(A))
   notices.configure({ affinity: [{ endpoint: 'shop', mode: 'client' }], routes: [] })

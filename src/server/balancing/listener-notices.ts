@@ -21,41 +21,44 @@ export interface ListenerNoticesOptions {
 }
 
 /**
- * Tells the other nodes of this node's listeners, one by one, where the choice between them is not
- * free. For all other endpoints their number is enough.
+ * Advertises this node's individual listeners over gossip, for endpoints where it matters which
+ * listener is selected. For all other endpoints, the listener count is enough.
  */
 export class ListenerNotices {
   private readonly options: ListenerNoticesOptions
-  /** The traits that were advertised for each listener of an endpoint, by gossip key. */
+  /** The traits currently advertised for each endpoint's listeners, by gossip key. */
   private readonly told = new Map<RouteKey, ReadonlyMap<string, string>>()
-  /** The shares that operators set for listeners, by their ids. */
+  /** Weight and priority overrides set by operators, by listener id. */
   private readonly shares = new Map<string, Partial<ListenerShare>>()
 
   constructor(options: ListenerNoticesOptions) {
     this.options = options
   }
 
-  /** The upstreams of the endpoint have changed, here or elsewhere. */
+  /** Call when the endpoint's upstreams change, on this node or another. */
   update(routeKey: RouteKey): void {
     const { registry, membership } = this.options
     const before = this.told.get(routeKey) ?? NOTHING
     const upstreams = registry.upstreamsOf(routeKey)
     if (upstreams.length === 0 && before.size === 0) return
     const now = this.isNeeded(routeKey, upstreams) ? this.noticesOf(routeKey, upstreams) : NOTHING
-    // First, because the table reports each change back to here.
+    // Record this first, because the table reports each change by calling `update` again.
     if (now.size > 0) this.told.set(routeKey, now)
     else this.told.delete(routeKey)
     for (const [key, value] of now) if (before.get(key) !== value) membership.advertise(key, value)
     for (const key of before.keys()) if (!now.has(key)) membership.withdraw(key)
   }
 
-  /** The rules of the configuration have changed. */
+  /** Applies reloaded balancing rules. */
   configure(settings: BalancingSettings): void {
     this.options.balancingRules.configure(settings)
     for (const [routeKey] of this.options.registry.counts()) this.update(routeKey)
   }
 
-  /** An operator has set the share of a listener; undefined: what the listener asks for counts. */
+  /**
+   * Overrides a listener's weight and priority. Undefined restores the values that the listener
+   * requested.
+   */
   setShare(listenerId: string, share: Partial<ListenerShare> | undefined): void {
     if (share === undefined) this.shares.delete(listenerId)
     else this.shares.set(listenerId, share)

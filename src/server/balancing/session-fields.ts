@@ -1,23 +1,23 @@
 import { fieldValue, fieldValues, isField, type Fields } from '../../http/fields.ts'
 import { SESSION_TAG } from './session-tags.ts'
 
-/** The field of the Model Context Protocol that names a session, in requests and responses. */
+/** The Model Context Protocol session header, used in both requests and responses. */
 const MCP_FIELD = 'mcp-session-id'
 
-/** `pk1-<tag>.<id of the service>` */
+/** `pk1-<tag>.<the service's session id>` */
 const TAGGED_SESSION = /^pk1-([0-9a-f]{16})\.(.*)$/s
 
-/** The tag in the id of an MCP session; '' for ids without one. */
+/** Returns the tag in the MCP session id, or an empty string if there is none. */
 export function mcpTagOf(fields: Readonly<Fields>): string {
   return TAGGED_SESSION.exec(fieldValue(fields, MCP_FIELD) ?? '')?.[1] ?? ''
 }
 
-/** A request's fields with the session id as the service knows it. */
+/** Strips the tag from a request's MCP session id, restoring the id that the service issued. */
 export function withoutMcpTag(fields: Readonly<Fields>): Fields {
   return withMcpIds(fields, (id) => TAGGED_SESSION.exec(id)?.[2] ?? id)
 }
 
-/** A response's fields with a session id that leads back to the listener. */
+/** Adds the listener's tag to the MCP session id in a response. */
 export function withMcpTag(fields: Readonly<Fields>, tag: string): Fields {
   return withMcpIds(fields, (id) => `pk1-${tag}.${id}`)
 }
@@ -29,7 +29,7 @@ function withMcpIds(fields: Readonly<Fields>, change: (id: string) => string): F
   })
 }
 
-/** The tag in a cookie; '' without one. */
+/** Returns the tag in the affinity cookie, or an empty string if there is none. */
 export function cookieTagOf(fields: Readonly<Fields>, name: string): string {
   for (const line of fieldValues(fields, 'cookie')) {
     for (const pair of line.split(';')) {
@@ -41,7 +41,7 @@ export function cookieTagOf(fields: Readonly<Fields>, name: string): string {
   return ''
 }
 
-/** A cookie of this session of the browser, for the whole host. */
+/** Formats the affinity cookie: a browser session cookie for the whole host. */
 export function tagCookie(name: string, tag: string, isSecure: boolean): string {
   return `${name}=${tag}; Path=/; HttpOnly; SameSite=Lax${isSecure ? '; Secure' : ''}`
 }

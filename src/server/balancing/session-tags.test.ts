@@ -12,7 +12,7 @@ function listeners(...ids: readonly string[]): EndpointListeners {
   return { targets, affinity: 'mcp', isUniform: true }
 }
 
-test('SessionTags: a tag leads back to its listener, on every node with the secret', () => {
+test('SessionTags: a tag resolves to its listener on every node that has the secret', () => {
   const tag = new SessionTags(['secret']).tagOf(SHOP, IDS[1])
   expect(tag).toMatch(SESSION_TAG)
   const other = new SessionTags(['secret'])
@@ -21,17 +21,17 @@ test('SessionTags: a tag leads back to its listener, on every node with the secr
   expect(new SessionTags(['another']).find(SHOP, listeners(...IDS), tag)).toBe(undefined)
 })
 
-test('SessionTags: tags of a previous secret are still read', () => {
+test('SessionTags: accepts tags derived from a previous secret', () => {
   const tag = new SessionTags(['old']).tagOf(SHOP, IDS[0])
   expect(new SessionTags(['new', 'old']).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })
 
-test('SessionTags: without a secret all nodes make the same tags, too', () => {
+test('SessionTags: nodes without a secret also derive identical tags', () => {
   const tag = new SessionTags([]).tagOf(SHOP, IDS[0])
   expect(new SessionTags([]).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })
 
-test('SessionTags: a listener has another tag at each endpoint', () => {
+test('SessionTags: a listener has a different tag for each endpoint', () => {
   const tags = new SessionTags([])
   expect(tags.tagOf(SHOP, IDS[0])).not.toBe(tags.tagOf(asRouteKey('wiki'), IDS[0]))
 })

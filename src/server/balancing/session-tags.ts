@@ -5,19 +5,19 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 const KEY_BYTES = 32
 const TAG_DIGITS = 16
 
-/** The form of a tag. */
 export const SESSION_TAG = /^[0-9a-f]{16}$/
 
 /**
- * Names listeners in cookies and session ids, so that clients learn nothing about them. All nodes
- * with the same `cluster.secret` make the same tags, and read those of the previous secrets.
+ * Derives opaque tags that identify listeners in cookies and session ids without revealing anything
+ * to clients. All nodes with the same `cluster.secret` derive the same tags, and also accept tags
+ * from previous secrets.
  */
 export class SessionTags {
   private readonly keys: readonly Buffer[]
-  /** The listeners of an endpoint by their tags; made anew when the listeners change. */
+  /** Indexes each endpoint's listeners by tag. Rebuilt when the listeners change. */
   private readonly byTag = new WeakMap<EndpointListeners, ReadonlyMap<string, ListenerTarget>>()
 
-  /** `secrets`: the one in use first. Without any, a tag is a plain hash. */
+  /** `secrets` lists the current secret first. With no secrets, a tag is an unkeyed hash. */
   constructor(secrets: readonly string[]) {
     this.keys = secrets.length === 0 ? [Buffer.alloc(0)] : secrets.map(keyOf)
   }
@@ -26,7 +26,7 @@ export class SessionTags {
     return tag(this.keys[0] as Buffer, routeKey, listenerId)
   }
 
-  /** The listener that a tag names; undefined when it is gone. */
+  /** Returns the listener that a tag identifies, or undefined if it has disconnected. */
   find(
     routeKey: RouteKey,
     listeners: EndpointListeners,
@@ -46,7 +46,10 @@ export class SessionTags {
   }
 }
 
-/** RFC 5869. The info text keeps the key apart from the other keys of the secret. */
+/**
+ * Derives the tag key with HKDF (RFC 5869). The info string separates it from other keys derived
+ * from the same secret.
+ */
 function keyOf(secret: string): Buffer {
   return Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', 'session tags', KEY_BYTES))
 }

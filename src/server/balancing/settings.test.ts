@@ -12,7 +12,7 @@ function warnings(affinity: readonly string[], routes: readonly RouteRule[] = []
   return [...unreachedRules({ affinity: rules, routes })]
 }
 
-test('unreachedRules: warns of a rule behind one that matches all of its endpoints', () => {
+test('findShadowedRules: warns about a rule whose endpoints all match an earlier rule', () => {
   expect(warnings(['shop', 'mcp-*', '*'])).toEqual([])
   expect(warnings(['mcp-*', 'shop', 'mcp-a-*', 'mcp-b', 'a-mcp-b'])).toEqual([
     {
@@ -26,14 +26,14 @@ test('unreachedRules: warns of a rule behind one that matches all of its endpoin
   ])
 })
 
-test('unreachedRules: routes differ by their field and its value, too', () => {
+test('findShadowedRules: also compares the header name and value of routes', () => {
   const apart = [route('shop', 'x-canary', 'a'), route('shop', 'x-canary', 'b'), route('*', 'x-b')]
   expect(warnings([], apart)).toEqual([])
   const covered = [route('*', 'X-Canary'), route('shop', 'x-canary', 'b')]
   expect(warnings([], covered)).toMatchObject([{ at: 'routes' }])
 })
 
-test('a route is refused when gossip has no room for its labels', () => {
+test('rejects a route whose labels do not fit in a gossip value', () => {
   const withLabel = (value: string) => () =>
     loadValue(section({ routes: routesSetting }), {
       routes: [{ endpoint: 'shop', match: { header: 'x-canary' }, labels: [`version=${value}`] }],

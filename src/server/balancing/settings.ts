@@ -9,16 +9,16 @@ import { hasRoomFor } from '../../cluster/listener-traits.ts'
 const affinityRuleSection = section({
   endpoint: text({
     required: true,
-    help: 'Endpoints that the rule is for; * stands for any characters, as in mcp-*.',
+    help: 'Endpoints that the rule applies to; * matches any characters, as in mcp-*.',
   }),
   mode: text({
     required: true,
     allowed: AFFINITY_MODES,
     help:
-      'client: all requests of a client address reach the same listener. header:<name>: those ' +
-      'with the same value of the header. cookie:<name>: those of the same browser, by a cookie ' +
-      'that Piko sets. mcp: those of the same session of the Model Context Protocol. none: any ' +
-      'listener, whatever the listeners ask for.',
+      'client: requests from the same client IP go to the same listener. header:<name>: ' +
+        'requests with the same header value do. cookie:<name>: requests from the same browser ' +
+        'do, using a cookie that Piko sets. mcp: requests in the same Model Context Protocol ' +
+        'session do. none: no affinity, even if the listeners request it.',
     check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is unknown' : undefined),
   }),
 })
@@ -27,43 +27,44 @@ const affinityRuleSection = section({
 export const affinitySetting = items(affinityRuleSection, {
   ifEmpty: 'harmless',
   help:
-    'Which requests stay with one of several listeners of an endpoint. The first rule that ' +
-    'matches the endpoint counts; without one, the affinity that its listeners ask for.',
+    'Session affinity (sticky sessions) for endpoints with several listeners. The first rule ' +
+      'that matches the endpoint applies. If none matches, the affinity requested by its ' +
+      'listeners is used.',
   called: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
 
 export type AffinityRule = ConfigOf<typeof affinitySetting>[number]
 
-/** RFC 9110 §5.6.2 */
+/** The header name must be a token (RFC 9110 §5.6.2). */
 
 const routeRuleSection = section(
   {
     endpoint: text({
       required: true,
-      help: 'Endpoints that the rule is for; * stands for any characters.',
+      help: 'Endpoints that the rule applies to; * matches any characters.',
     }),
     match: section(
       {
         header: text({
           required: true,
-          help: 'The name of a header.',
-          check: (name) => (isToken(name) ? undefined : 'header is not the name of a header'),
+          help: 'Name of the header to match.',
+          check: (name) => (isToken(name) ? undefined : 'header is not a valid header name'),
         }),
-        value: text({ ifEmpty: 'deliberate', help: 'Its value; empty for any.' }),
+        value: text({ ifEmpty: 'deliberate', help: 'Header value to match. Empty matches any value.' }),
       },
-      { help: 'The requests that the rule is for.' },
+      { help: 'Requests that the rule applies to.' },
     ),
     labels: labelList({
       required: true,
-      help: 'Labels of the agents that get these requests, such as version=canary.',
+      help: 'Labels of the agents that receive these requests, such as version=canary.',
     }),
   },
   {
     *check({ labels }) {
       if (hasRoomFor(new Map(labels))) return
-      const cause = 'labels are too long to pass between nodes; use fewer or shorter ones'
-      yield { at: 'labels', text: `${cause}, about 200 ASCII characters in all` }
+      const cause = 'labels are too long to gossip between nodes; use fewer or shorter ones'
+      yield { at: 'labels', text: `${cause}, about 200 ASCII characters in total` }
     },
   },
 )
@@ -72,8 +73,8 @@ const routeRuleSection = section(
 export const routesSetting = items(routeRuleSection, {
   ifEmpty: 'harmless',
   help:
-    'Requests that go to agents with certain labels, such as those of a canary; all other ' +
-    'requests go to the other agents of the endpoint. The first rule that matches counts.',
+    'Routes matching requests to agents with certain labels, such as a canary. All other ' +
+      "requests go to the endpoint's other agents. The first matching rule applies.",
   called: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
@@ -85,7 +86,7 @@ interface Balancing {
   readonly routes: readonly RouteRule[]
 }
 
-/** Rules that never apply, because an earlier one matches whatever they match. */
+/** Reports rules that never apply because an earlier rule shadows them. */
 export function* unreachedRules({ affinity, routes }: Balancing): Generator<Diagnostic> {
   for (const [i, { endpoint }] of affinity.entries()) {
     const winner = affinity.slice(0, i).find((earlier) => isCovered(endpoint, earlier.endpoint))
@@ -102,12 +103,15 @@ export function* unreachedRules({ affinity, routes }: Balancing): Generator<Diag
   }
 }
 
-/** The asterisk of a pattern is matched by that of a wider one, and by nothing else. */
+/**
+ * Whether `wider` matches every endpoint that `endpoint` matches. A wildcard in `endpoint` is
+ * covered only by a wildcard in `wider`.
+ */
 function isCovered(endpoint: string, wider: string): boolean {
   return endpointPattern(wider).test(endpoint)
 }
 
 function neverApplies(setting: string, endpoint: string, winner: { endpoint: string }): string {
   const first = `the one for ${winner.endpoint} overrides it`
-  return `the rule of ${setting} for ${endpoint} never applies: ${first}`
+  return `the ${setting} rule for ${endpoint} never applies: ${first}`
 }

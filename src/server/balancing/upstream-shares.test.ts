@@ -40,33 +40,33 @@ function shares(
   return [affinity, upstreams.map(({ share }) => share)]
 }
 
-test('upstreamShares: upstreams that are alike share the requests to their node', () => {
+test("computeUpstreamShares: identical upstreams split their node's requests equally", () => {
   expect(shares(['a', 'b'])).toEqual(['none', [0.5, 0.5]])
   const all = { here: { a: 'weight=100&affinity=mcp' }, n1: { b: 'weight=100&affinity=mcp' } }
   expect(shares(['a'], all)).toEqual(['mcp', [1]])
 })
 
-test('upstreamShares: weights and priorities count in the whole cluster', () => {
+test('computeUpstreamShares: weights and priorities apply across the cluster', () => {
   const all = { here: { a: 'weight=90', c: 'weight=0' }, n1: { b: 'weight=10' } }
   expect(shares(['a', 'c'], all)).toEqual(['none', [0.9, 0]])
   const standby = { here: { a: 'weight=100&priority=2' }, n1: { b: 'weight=100' } }
   expect(shares(['a'], standby)).toEqual(['none', [0]])
 })
 
-test('upstreamShares: the values of a field are spread over all nodes', () => {
+test('computeUpstreamShares: header affinity spreads requests over all nodes', () => {
   const all = { here: { a: 'weight=100' }, n1: { b: 'weight=100' } }
   const affinity = [{ endpoint: '*', mode: 'header:x-user' }]
   expect(shares(['a'], all, { affinity })).toEqual(['header:x-user', [0.5]])
 })
 
-test('upstreamShares: a canary has no part of the requests that no route leads to it', () => {
+test('computeUpstreamShares: a canary gets none of the requests that match no route', () => {
   const all = { here: { a: 'weight=100&label.version=canary', b: 'weight=100' } }
   const match = { header: 'x-canary', value: '' }
   const routes = [{ endpoint: '*', match, labels: [['version', 'canary']] as const }]
   expect(shares(['a', 'b'], all, { routes })).toEqual(['none', [0, 1]])
 })
 
-test('upstreamShares: two tunnels of a listener have its share together', () => {
+test('computeUpstreamShares: two tunnels of one listener split its share', () => {
   const all = { here: { a: 'weight=50', b: 'weight=50' } }
   expect(shares(['a', 'a', 'b'], all)).toEqual(['none', [0.25, 0.25, 0.5]])
 })

@@ -15,17 +15,20 @@ export interface UpstreamSharesOptions {
   readonly table: ClusterTable
 }
 
-/** An upstream of this node, and its part in the requests of its endpoint. */
+/** A local upstream and the fraction of its endpoint's requests that it receives. */
 export interface UpstreamShare {
   readonly upstream: LocalUpstream
   /**
-   * The part that it gets of the requests that clients send to this node, without a session and
-   * without a route (`proxy.routes`), while all upstreams are healthy; 0 to 1.
+   * The fraction (0 to 1) of this node's client requests that go to the upstream. Assumes that all
+   * upstreams are healthy, and excludes requests with a session or a matching `proxy.routes` entry.
    */
   readonly share: number
 }
 
-/** The affinity of an endpoint, as operators write it, and its upstreams on this node. */
+/**
+ * Returns an endpoint's affinity mode, in config syntax, and the traffic share of each local
+ * upstream.
+ */
 export function upstreamShares(
   { registry, balancingRules, table }: UpstreamSharesOptions,
   routeKey: RouteKey,
@@ -49,7 +52,7 @@ export function upstreamShares(
   return { affinity, upstreams }
 }
 
-/** The targets for which `isPreferred` is true, or all if it is true for none. */
+/** Returns the targets that match `isPreferred`, or all targets if none do. */
 function preferred(
   targets: readonly ListenerTarget[],
   isPreferred: (target: ListenerTarget) => boolean,

@@ -29,7 +29,7 @@ test.each([
   ['90 days', 90 * DAY_MS, 14 * DAY_MS],
   ['6 days', 6 * DAY_MS, 80_640_000],
   ['a minute', 60_000, 9_333],
-])('CertificateList: a certificate of %s is a problem only near its end', (_, lifetimeMs, ms) => {
+])('CertificateList: a certificate valid for %s is reported only shortly before it expires', (_, lifetimeMs, ms) => {
   const at = (leftMs) =>
     codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
   expect([ms + 1, ms - 1, 0].map(at)).toEqual([
@@ -39,7 +39,7 @@ test.each([
   ])
 })
 
-test('CertificateList: an order under way has some time, but not for ever', () => {
+test('CertificateList: a pending order suppresses the problem only for a grace period', () => {
   const certificates = [
     automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isUnderWay: true }),
     automatic('new.test', undefined, { isUnderWay: true }),
@@ -56,11 +56,11 @@ test('CertificateList: an order under way has some time, but not for ever', () =
   ])
 })
 
-test('CertificateList: 10,000 names are one problem and one series', async () => {
+test('CertificateList: 10,000 names produce one problem and one time series', async () => {
   const late = lasting(90 * DAY_MS, 5 * DAY_MS)
   const certificates = [
     { port: 'proxy', file: 'a.pem', validity: lasting(90 * DAY_MS, 50 * DAY_MS) },
-    // It ends first, and is healthy.
+    // This certificate expires first but is healthy.
     automatic('short.test', lasting(6 * DAY_MS, 3 * DAY_MS)),
     ...Array.from({ length: 10_000 }, (_, i) =>
       automatic(`${i}.test`, lasting(90 * DAY_MS, 6 * DAY_MS)),

@@ -4,66 +4,75 @@ import { DAY_MS } from '../../std/duration.ts'
 import type { Fault } from '../problems/problem-list.ts'
 
 /**
- * A certificate is reported when so many days are left. For one that lasts less than LIFETIME_MS,
- * the days shrink in proportion: one of 6 days is first reported with 22 hours left. The alert
- * `PikoCertificateExpiring` computes the same for 7 days.
+ * Warning thresholds, in days before expiry. They scale down for certificates with a lifetime
+ * shorter than REFERENCE_LIFETIME_MS: a 6-day certificate is first reported with 22 hours left. The
+ * `PikoCertificateExpiring` alert scales its 7-day threshold in the same way.
  */
 const WARNED_DAYS = [14, 7, 1] as const
 const LIFETIME_MS = 90 * DAY_MS
 
-/** How long an order that has not failed keeps a name quiet; at most a twelfth of the lifetime. */
+/**
+ * How long a pending order suppresses warnings for a name. Capped at a twelfth of the certificate's
+ * lifetime.
+ */
 const PATIENCE_MS = 300_000
 
 export type SecuredPort = 'proxy' | 'upstream' | 'admin'
 
-/** In milliseconds since 1970. */
+/** A certificate's validity period, as Unix times in ms. */
 export interface Validity {
-  /** Undefined if it is no longer known, because the certificate has expired. */
+  /** Undefined if it is no longer known because the certificate has expired. */
   readonly startsMs?: number | undefined
   readonly expiresMs: number
-  /** Whether it has ended early, at `expiresMs`. */
+  /** Whether the certificate was revoked. `expiresMs` is then the time of revocation. */
   readonly isRevoked?: boolean
 }
 
-/** A certificate that clients need. One that nothing needs any more is not listed. */
+/** A certificate that clients need. Unused certificates are not listed. */
 export interface ListedCertificate {
   readonly port: SecuredPort
-  /** The path of one of `certs`. */
+  /** The file path, for an entry in `certs`. */
   readonly file?: string | undefined
-  /** Undefined for a file. All nodes have the same certificate for this host name. */
+  /**
+   * Set for an automatically issued certificate, which all nodes share. Undefined for a certificate
+   * file.
+   */
   readonly automatic?: {
-    /** The feature that provides it: `acme`. */
+    /** The feature that provides the certificate, such as `acme`. */
     readonly source: string
     readonly name: string
     readonly tenantId: string
-    /** Whether the settings name it. Such names are reported before those of endpoints. */
+    /**
+     * Whether the name is in the configuration. Configured names are reported before endpoint
+     * names.
+     */
     readonly isConfigured: boolean
-    /** Whether it is being ordered, and nothing has gone wrong so far. */
+    /** Whether an order is in progress and has not failed so far. */
     readonly isUnderWay: boolean
-    /** Why the name gets no new certificate, if that is known. */
+    /** Why a new certificate could not be obtained, if known. */
     readonly error: string | undefined
   }
-  /** Undefined while the name has never had a certificate. */
+  /** Undefined if no certificate has ever been issued for the name. */
   readonly validity: Validity | undefined
-  /** What an operator does when it is not renewed. */
+  /** What the operator should do if the certificate is not renewed. */
   readonly remedy: string
 }
 
-/** A certificate that an operator has to look after. */
+/** A certificate that needs the operator's attention. */
 export interface Trouble extends ListedCertificate {
   readonly code: 'certificate-expiring' | 'certificate-expired' | 'certificate-missing'
 }
 
 /**
- * The certificates of a node, from its files and from every feature that provides some. All signals
- * of expiry follow from this list, so they agree, and none can miss a source:
+ * Lists a node's certificates, both from files and from features that provide them. All expiry
+ * reporting derives from this list, so the reports agree and none can miss a source:
  *
  *     files ────┐                     ┌─▶ metrics ─▶ alert
  *               ├─▶ CertificateList ──┼─▶ problems ─▶ doctor, dashboard, log
  *     features ─┘                     └─▶ CertificateWatch ─▶ events
  *
- * A file has its own series and its own problem. The automatic certificates of a port share one of
- * each, which shows the most urgent, so that 10,000 names cost no more than one.
+ * Each file has its own time series and problem. A port's automatic certificates share one of each,
+ * showing the most urgent certificate, so 10,000 names cost no more than one.
  */
 export class CertificateList {
   private readonly current: () => {
@@ -71,7 +80,7 @@ export class CertificateList {
     readonly troubles: readonly Trouble[]
     readonly faults: readonly Fault[]
   }
-  /** Until when an order under way keeps a name quiet, by name and expiry. */
+  /** When the grace period of each pending order ends, keyed by name and certificate expiry. */
   private patience = new Map<string, number>()
 
   constructor(listed: () => readonly ListedCertificate[]) {
@@ -83,7 +92,7 @@ export class CertificateList {
     })
   }
 
-  /** Those of the settings first, then the most urgent. */
+  /** Returns configured certificates first, then orders by urgency. */
   troubles(): readonly Trouble[] {
     return this.current().troubles
   }
@@ -95,12 +104,12 @@ export class CertificateList {
   measure(metrics: Metrics): void {
     metrics.gauge(
       'piko_tls_certificate_expiry_timestamp_seconds',
-      'When the certificate of a port expires.',
+      "Expiry time of a port's certificate.",
       () => this.series(({ expiresMs }) => expiresMs),
     )
     metrics.gauge(
       'piko_tls_certificate_lifetime_seconds',
-      'For how long that certificate is valid in all.',
+      "Total validity period of a port's certificate.",
       () => this.series(lifetimeMs),
     )
   }
@@ -120,8 +129,9 @@ export class CertificateList {
   }
 
   /**
-   * An endpoint that returns, or a node that starts, may bring a certificate near its end that is
-   * replaced seconds later. So a name is no trouble while its first attempt has time.
+   * Finds certificates that are missing, expiring or expired. A reconnecting endpoint or a starting
+   * node may bring a nearly expired certificate that is replaced seconds later, so a name is not
+   * reported during the grace period of its first order.
    */
   private troublesOf(all: readonly ListedCertificate[], nowMs: number): Trouble[] {
     const before = this.patience
@@ -147,17 +157,23 @@ export class CertificateList {
   }
 }
 
-/** The last of WARNED_DAYS that the certificate has reached; undefined before the first. */
+/**
+ * Returns the lowest of WARNING_DAYS that the certificate has reached, or undefined if it has
+ * reached none.
+ */
 export function warnedDays(validity: Validity, nowMs: number): number | undefined {
   return WARNED_DAYS.findLast((days) => daysLeft(validity, nowMs) <= days)
 }
 
-/** When the certificate begins to be reported. */
+/** Returns the time of the first expiry warning. */
 export function warnedFromMs(validity: Validity): number {
   return Math.round(validity.expiresMs - WARNED_DAYS[0] * dayMs(validity))
 }
 
-/** The time left, in days of the certificate. Below 0 once it has expired, and 0 without one. */
+/**
+ * Returns the time until expiry, in days scaled to the certificate's lifetime. Negative once it has
+ * expired, and 0 if there is no certificate.
+ */
 export function daysLeft(validity: Validity | undefined, nowMs: number): number {
   return validity === undefined ? 0 : (validity.expiresMs - nowMs) / dayMs(validity)
 }
@@ -166,7 +182,7 @@ function dayMs(validity: Validity): number {
   return DAY_MS * Math.min(1, lifetimeMs(validity) / LIFETIME_MS)
 }
 
-/** Infinite if it is not known. */
+/** Returns Infinity if the lifetime is unknown. */
 function lifetimeMs(validity: Validity | undefined): number {
   if (validity?.startsMs === undefined) return Infinity
   return Math.max(1, validity.expiresMs - validity.startsMs)
@@ -182,7 +198,10 @@ function placeOf({ port, file, automatic }: ListedCertificate): string {
   return which === undefined ? port : `${port} ${which}`
 }
 
-/** The texts have no time that counts down, so that those of all nodes are the same. */
+/**
+ * Converts issues to problems. The messages use absolute times, so that they are identical on all
+ * nodes.
+ */
 function faultsOf(troubles: readonly Trouble[]): Fault[] {
   return groupsOf(troubles, (one) => `${one.code} ${placeOf(one)}`).map((group) => {
     const [first] = group
@@ -199,7 +218,7 @@ function whatIsWrong({ code, port, file, automatic, validity }: Trouble): string
   const ended = validity.isRevoked === true ? 'was revoked' : 'expired'
   const verb = code === 'certificate-expired' ? ended : 'expires'
   const time = new Date(validity.expiresMs).toISOString()
-  return `the certificate ${file === undefined ? '' : `${file} `}of ${whose} ${verb} at ${time}`
+  return `the certificate ${file === undefined ? '' : `${file} `}for ${whose} ${verb} at ${time}`
 }
 
 function groupsOf<Item>(

@@ -18,7 +18,7 @@ const failing = (name, days, isConfigured = false) => ({
   automatic: { source: 'acme', name, tenantId: 'x', isConfigured, isUnderWay: false },
 })
 
-/** The events that a node reports. `known` are those of other nodes. */
+/** Collects a node's events. `known` holds those already emitted by other nodes. */
 function watch(nodeId, certificates, known = []) {
   const bus = new EventBus(nodeId)
   const heard = []
@@ -33,7 +33,7 @@ function wait(days) {
   vi.advanceTimersByTime(2_000)
 }
 
-test('CertificateWatch: warns two weeks, a week and a day before the end, and not again', () => {
+test('CertificateWatch: warns once each at two weeks, one week and one day before expiry', () => {
   const certificates = [{ port: 'proxy', validity: endingIn(20.5) }]
   const heard = watch('n1', certificates)
   const counts = [5, 2, 6, 5, 2, 5].map((days) => {
@@ -42,20 +42,20 @@ test('CertificateWatch: warns two weeks, a week and a day before the end, and no
   })
   expect(counts).toEqual([0, 1, 1, 2, 3, 3])
   expect(new Set(heard.map(({ subject, data }) => `${subject} ${data.expires}`)).size).toBe(1)
-  // A renewed certificate is another one.
+  // A renewed certificate gets its own warnings.
   certificates[0] = { port: 'proxy', validity: endingIn(3) }
   wait(1)
   expect(heard.length).toBe(4)
 })
 
-test('CertificateWatch: each node reports its files, and one an automatic certificate', () => {
+test('CertificateWatch: every node reports its files, but only one reports an automatic certificate', () => {
   const certificates = [{ port: 'admin', validity: endingIn(3) }, failing('a.test', 4)]
   const first = watch('n1', certificates)
   expect(first).toMatchObject([{ subject: 'admin' }, { subject: 'a.test', tenantId: 'x' }])
   expect(watch('n2', certificates, first)).toMatchObject([{ subject: 'admin' }])
 })
 
-test('CertificateWatch: reports a few names in an hour, those of the settings first', () => {
+test('CertificateWatch: limits the names reported per hour and reports configured names first', () => {
   const many = Array.from({ length: 45 }, (_, i) => failing(`${i}.test`, 2))
   const heard = watch('n1', [...many, failing('own.test', 5, true)])
   vi.advanceTimersByTime(5_000)

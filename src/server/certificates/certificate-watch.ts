@@ -6,17 +6,20 @@ import { warnedDays, type CertificateList, type Trouble } from './certificate-li
 const CHECK_MS = 1_000
 const HOUR_MS = 3_600_000
 
-/** Further automatic certificates wait for the next hour, so that other events stay in the log. */
+/**
+ * The hourly limit on events for automatic certificates, so that they do not push other events out
+ * of the log. The rest wait for the next hour.
+ */
 export const NAMES_PER_HOUR_MAX = 20
 
-/** More than those of the months in which the same event could be due again. */
+/** Large enough to remember each event for as long as it could recur, which is months. */
 const REMEMBERED_MAX = 50_000
 
-/** Reports certificates that expire soon: a renewal that failed should not go unnoticed. */
+/** Emits events for certificates that expire soon, so that a failed renewal is noticed. */
 export class CertificateWatch {
   private readonly bus: EventBus
   private readonly list: Pick<CertificateList, 'troubles'>
-  /** Whether this or another node has reported the event with that id. */
+  /** Whether any node has already emitted the event with this id. */
   private readonly isKnown: (id: string) => boolean
   private readonly reported = new BoundedSet<string>(REMEMBERED_MAX)
   private hour = { endsMs: 0, names: 0 }
@@ -49,15 +52,16 @@ export class CertificateWatch {
       if (isAutomatic && this.hour.names >= NAMES_PER_HOUR_MAX) continue
       const event = this.newEventOf(trouble)
       if (event === undefined) continue
-      // What other nodes have reported counts too, so that the limit is that of the cluster.
+      // Events emitted by other nodes count too, which makes the limit cluster-wide.
       if (isAutomatic) this.hour.names += 1
       if (!this.isKnown(event.id)) this.bus.emit(event)
     }
   }
 
   /**
-   * The id is the same after a restart, so that a receiver gets each of the three events once. That
-   * of an automatic certificate is also the same on all nodes.
+   * Builds the event, unless this process has already reported it. The id is stable across
+   * restarts, so a receiver gets each of the three warnings once. For automatic certificates it is
+   * also the same on all nodes.
    */
   private newEventOf(trouble: Trouble): (NewEvent & { id: string }) | undefined {
     const { port, file, automatic, validity } = trouble

@@ -9,7 +9,7 @@ import { CertificateStore } from './port-tls.ts'
 const authority = new TestAuthority()
 const ca = authority.pem
 
-/** A server with `files`, and further certificates. Closed after the test. */
+/** Starts a server with `files` and additional certificates. It is closed after the test. */
 async function listen(tls: ServerTls): Promise<number> {
   const server = createServer(tls.serverOptions, (socket) => socket.end('hello'))
   tls.keep(server)
@@ -36,14 +36,14 @@ function portWith(files: ServerTlsFiles, others: ServerTls[], providers = []) {
   return tls
 }
 
-/** The names in the certificate that a client gets, which checks it as browsers do. */
+/** Returns the names in the served certificate, verifying it as a browser would. */
 async function namesFor(port: number, servername?: string): Promise<string | undefined> {
   const check = servername === undefined && { checkServerIdentity: () => undefined }
   const socket = await visit(port, { ...(servername !== undefined && { servername }), ...check })
   return socket.getPeerX509Certificate()?.subjectAltName
 }
 
-test('CertificateStore: a client gets the certificate for the name that it asks for', async () => {
+test("CertificateStore: serves the certificate that matches the client's SNI name", async () => {
   const issue = (name: string) => ({
     ...authority.issue({ names: [`DNS:${name}`] }),
     clientCas: '',
@@ -57,12 +57,12 @@ test('CertificateStore: a client gets the certificate for the name that it asks 
   expect(await namesFor(port, 'app.customer.com')).toBe('DNS:app.customer.com')
   expect(await namesFor(port, 'shop.customer.com')).toBe('DNS:*.customer.com')
   expect(await namesFor(port, 'app.other.org')).toBe('DNS:App.Other.org')
-  // The certificate of the port is for this name, which goes before the wildcard of another one.
+  // The port's certificate has this exact name, which beats another certificate's wildcard.
   expect(await namesFor(port, 'www.customer.com')).toBe('DNS:www.customer.com')
   expect(await namesFor(port)).toBe('DNS:www.customer.com')
 })
 
-test('CertificateStore: a further certificate is renewed while the server listens', async () => {
+test('CertificateStore: reloads an additional certificate while the server is listening', async () => {
   const files = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: '' }
   const other = new ServerTls(files)
   const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [other]))
@@ -77,7 +77,7 @@ test('CertificateStore: a further certificate is renewed while the server listen
 })
 
 test.each(['TLSv1.2', 'TLSv1.3'] as const)(
-  'CertificateStore: clients with certificates resume their sessions under every name (%s)',
+  'CertificateStore: mTLS clients can resume sessions under every name (%s)',
   async (maxVersion) => {
     const clientCas = authority.cert
     const other = new ServerTls({ ...authority.issue({ names: ['DNS:a.org'] }), clientCas })
@@ -106,7 +106,7 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)(
   },
 )
 
-test('CertificateStore: a handshake waits for a source that came after the start', async () => {
+test('CertificateStore: a handshake waits for a provider that was added after startup', async () => {
   const providers = []
   const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [], providers))
   const issued = readCertificate(authority.issue({ names: ['DNS:a.org'] }))
@@ -116,7 +116,7 @@ test('CertificateStore: a handshake waits for a source that came after the start
     return name === 'a.org' ? issued : undefined
   }
   providers.push({ certificateFor })
-  // The connection ends before any certificate.
+  // The connection closes before a certificate is sent.
   expect(await namesFor(port, 'broken.org')).toBeUndefined()
   expect(await namesFor(port, 'A.org')).toBe('DNS:a.org')
 })

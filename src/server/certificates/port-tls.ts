@@ -26,17 +26,19 @@ import {
   type Validity,
 } from './certificate-list.ts'
 
-/** The ports that can have TLS of their own. */
+/** The ports that can terminate TLS. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 
-/** Any host can cause failed handshakes, so that the log gets no more than this. */
+/** Rate limit for logging handshake failures, since any host can cause them. */
 const FAILURES_LOGGED_PER_SECOND = 5
 
-/** A certificate of a port. */
 interface PortCertificate {
   readonly port: SecuredPort
   readonly tls: ServerTls
-  /** The path of the certificate if it is one of `certs`, for certain host names only. */
+  /**
+   * The file path, for an entry in `certs`. Those certificates are served only for matching host
+   * names.
+   */
   readonly file?: string
 }
 
@@ -45,41 +47,41 @@ interface PortFiles extends ServerTlsFiles {
   readonly acme: boolean
 }
 
-/** The challenges that an authority is about to check. */
+/** The pending ACME challenges that a CA is about to validate. */
 export interface Challenges extends AlpnChallenges {
-  /** The response to HTTP-01. */
+  /** Returns the response to an HTTP-01 challenge. */
   keyAuthorizationOf(name: string, token: string): string | undefined
 }
 
-/** A listener whose clients may need certificates. */
+/** A listener whose hosts may need certificates. */
 export interface CertifiedListener {
   readonly routeKey: RouteKey
-  /** The hosts that it claims. */
+  /** The hosts that the listener claims. */
   readonly hosts: readonly string[]
   readonly agent: Pick<AgentAnnouncement, 'features'>
 }
 
-/** A host name of a listener that gets no certificate. */
+/** A listener's host name that has no certificate. */
 export interface UncertifiedHost {
   readonly host: string
-  /** A warning for the listener's log; undefined if it has asked for no certificate. */
+  /** A warning for the listener's log. Undefined if the listener did not request a certificate. */
   readonly notice: string | undefined
-  /** False if the host gets its certificate later without anyone's help. */
+  /** False if the certificate will be issued later without manual intervention. */
   readonly isFinal: boolean
 }
 
 /**
- * A feature that has certificates for the ports with `tls.acme`. It cannot serve them without also
- * listing them, so their expiry reaches every signal (certificate-list.ts).
+ * A feature that provides certificates for ports with `tls.acme`. The interface requires it to list
+ * them as well, so that their expiry is always reported (certificate-list.ts).
  */
 export interface CertificateProvider {
   readonly certificateFor: CertificateSource
-  /** Asked in the primary process only. */
+  /** Called only in the primary process. */
   listed(): readonly ListedCertificate[]
   uncertified(listener: CertifiedListener): readonly UncertifiedHost[]
 }
 
-/** The settings of a node that name certificates. */
+/** The node settings that refer to certificates. */
 type PortTlsSettings = Readonly<Record<SecuredPort, { readonly tls: PortFiles }>> & {
   readonly admin: {
     readonly tls: { readonly client: ClientTlsSettings }
@@ -89,13 +91,16 @@ type PortTlsSettings = Readonly<Record<SecuredPort, { readonly tls: PortFiles }>
 export interface PortTlsOptions {
   readonly logger: Logger
   readonly metrics: Metrics
-  /** Processes with the same one resume each other's sessions. */
+  /** Processes that share this secret can resume each other's TLS sessions. */
   readonly ticketSecret: string
 }
 
-/** The TLS of a node's ports: read at the start, renewed together, and measured. */
+/**
+ * Manages TLS for a node's ports: loads certificates at startup, reloads them together, and records
+ * metrics.
+ */
 export class PortTls {
-  /** Set by a feature. Each port with TLS responds to them. */
+  /** Set by a feature. Every TLS port answers these challenges. */
   challenges: Challenges | undefined
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
@@ -106,7 +111,7 @@ export class PortTls {
   private readonly ticketSecret: string
   private readonly logged = new WindowCounter()
 
-  /** Throws a TlsError that names the port when a file cannot be used. */
+  /** Throws a TlsError naming the port if a file is unusable. */
   constructor(config: PortTlsSettings, { logger, metrics, ticketSecret }: PortTlsOptions) {
     this.logger = logger
     this.ticketSecret = ticketSecret
@@ -116,17 +121,20 @@ export class PortTls {
     for (const certificate of this.certificates) this.warnOfExpiry(certificate)
     this.failures = metrics.counterFamily(
       'piko_tls_handshake_failures_total',
-      'Connections whose TLS handshake with a port failed.',
+      'Failed TLS handshakes, by port.',
       ['port'],
     )
   }
 
-  /** Adds certificates for host names that the files of a port with `tls.acme` do not have. */
+  /**
+   * Adds a provider for the host names that the certificate files of a `tls.acme` port do not
+   * cover.
+   */
   add(provider: CertificateProvider): void {
     this.providers.push(provider)
   }
 
-  /** The TLS of a port; undefined when the port is plain. */
+  /** Returns a port's TLS configuration, or undefined if the port is plaintext. */
   security(port: SecuredPort): PortSecurity | undefined {
     const tls = this.ports.get(port)
     if (tls === undefined) return undefined
@@ -145,17 +153,17 @@ export class PortTls {
     }
   }
 
-  /** The certificates in files; `file` is the path of one of `certs`. */
+  /** Lists the certificates loaded from files. `file` is set for entries in `certs`. */
   files(): { port: SecuredPort; file?: string; validity: Validity }[] {
     return this.certificates.flatMap(({ tls: { certificate: validity }, ...place }) =>
       validity === undefined ? [] : { ...place, validity },
     )
   }
 
-  /** All certificates that clients need, for the CertificateList. */
+  /** Lists all certificates that clients need, for the CertificateList. */
   listed(): ListedCertificate[] {
     const files = this.files().map((place) => {
-      const remedy = `renew or remove the files of ${place.port}.tls; nodes read new ones at once`
+      const remedy = `renew or remove the files in ${place.port}.tls; nodes load new files immediately`
       return Object.assign(place, { remedy })
     })
     return [...files, ...this.providers.flatMap((provider) => provider.listed())]
@@ -166,8 +174,8 @@ export class PortTls {
   }
 
   /**
-   * The host names and wildcards for which the files of a port suffice. A file in its last day no
-   * longer does, so that an automatic certificate is there when it expires.
+   * Returns the host names and wildcards that a port's certificate files cover. A file is excluded
+   * during its last day, so that an automatic certificate is ready when it expires.
    */
   namesInFiles(port: SecuredPort): ReadonlySet<string> {
     const lasting = this.certificates
@@ -176,20 +184,22 @@ export class PortTls {
     return new Set(lasting.flatMap(({ names }) => Array.from(names)))
   }
 
-  /** TLS towards the admin ports of other nodes, where they speak it. */
+  /** The client TLS configuration for connecting to other nodes' admin ports, if they use TLS. */
   get forward(): ClientTls {
     return this.client.current
   }
 
   /**
-   * Takes the certificates of changed settings, for ports that other processes serve: this process
-   * shows when they expire. Throws a TlsError when a file cannot be used.
+   * Loads the certificates from reloaded settings for the ports that worker processes serve, since
+   * this process reports their expiry. Throws a TlsError if a file is unusable.
    */
   replace(config: PortTlsSettings): void {
     this.take(config, ['proxy', 'upstream'])
   }
 
-  /** Reads all files again; a certificate whose new files cannot be used stays in use. */
+  /**
+   * Reloads all certificate files. If the new files are unusable, the old certificate stays in use.
+   */
   renew(): void {
     for (const certificate of this.certificates) {
       try {
@@ -203,7 +213,7 @@ export class PortTls {
     }
   }
 
-  /** Takes the certificates of all these ports, or of none. */
+  /** Loads the certificates for the given ports atomically: if one fails, nothing changes. */
   private take(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
     const secured = ports.filter((port) => hasTls(config[port].tls))
     const loaded = secured.flatMap((port) => this.load(port, config[port].tls))
@@ -251,18 +261,21 @@ function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
   return { ...place, ...(own && { expires: new Date(own.expiresMs).toISOString() }) }
 }
 
-/** Finds the certificates of a port by host name: in its files first, then in those of features. */
+/** Looks up a port's certificate by host name, first in its files and then from the providers. */
 export class CertificateStore {
   private readonly files: () => readonly LoadedCertificate[]
   private readonly providers: readonly Pick<CertificateProvider, 'certificateFor'>[]
 
-  /** Both may change while the port listens. */
+  /** The files and the providers may both change while the port is listening. */
   constructor(files: () => readonly LoadedCertificate[], providers: CertificateStore['providers']) {
     this.files = files
     this.providers = providers
   }
 
-  /** Among files, an exact name goes before a wildcard. An expired file is the last resort. */
+  /**
+   * Among files, an exact name takes precedence over a wildcard. An expired file is the last
+   * resort.
+   */
   readonly certificateFor: CertificateSource = async (name) => {
     const wildcard = name.replace(/^[^.]+/, '*')
     const among = (files: readonly LoadedCertificate[]): CertificatePair | undefined =>

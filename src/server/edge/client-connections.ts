@@ -29,9 +29,9 @@ export interface ConnectionSettings {
 
 export interface ClientConnectionsHandler
   extends Pick<Http1Handler, 'upgrade' | 'malformed' | 'endless'>, Http2ConnectionHandler {
-  /** A request has arrived, in either protocol. */
+  /** Called for each HTTP/1.1 or HTTP/2 request. */
   request(request: ClientRequest): void
-  /** The response to a head that did not arrive in time. */
+  /** Returns the reply for a request head that timed out. */
   late(socket: Socket): LocalReply
 }
 
@@ -44,7 +44,7 @@ export interface ClientConnectionsOptions {
   readonly handler: ClientConnectionsHandler
 }
 
-/** The open connections of the proxy port, in both protocols. */
+/** The proxy port's open HTTP/1.1 and HTTP/2 connections. */
 export class ClientConnections implements Ticking {
   private settings: ConnectionSettings
   private readonly memory: UploadMemory
@@ -54,7 +54,8 @@ export class ClientConnections implements Ticking {
   constructor({ settings, memory, turn, clients, isLeaving, handler }: ClientConnectionsOptions) {
     this.memory = memory
     this.settings = settings
-    // Thousands of heads may be late at the same moment, and their clients connect again at once.
+    // Spread the timeouts over event-loop iterations: thousands of heads can time out together, and
+    // their clients reconnect immediately.
     const late = new PerTurnQueue((connection: Http1Connection) => {
       if (connection.isReadingHead) connection.replyAndClose(handler.late(connection.socket))
     }, throttled)
@@ -85,12 +86,12 @@ export class ClientConnections implements Ticking {
   readonly acceptHttp1 = (socket: Socket): void => this.http1.accept(socket)
   readonly acceptHttp2 = (socket: Socket): void => this.http2.accept(socket)
 
-  /** Requests and upgraded connections in flight. */
+  /** The number of in-flight requests and upgraded connections. */
   get requestCount(): number {
     return this.http1.requestCount + this.http2.requestCount
   }
 
-  /** The sockets of HTTP/1.1 clients that wait for a response. */
+  /** Returns the sockets of HTTP/1.1 clients that are waiting for a response. */
   responding(): Iterable<Socket> {
     return this.http1.responding()
   }
@@ -100,17 +101,17 @@ export class ClientConnections implements Ticking {
     return this.http1.isBusy(socket)
   }
 
-  /** Asks clients to use other connections; requests are served as before. */
+  /** Asks clients to move to other connections, while still serving requests. */
   leave(): void {
     this.http2.leave()
   }
 
-  /** Undoes `leave` for connections that come from now on. */
+  /** Undoes `leave` for new connections. */
   stay(): void {
     this.http2.stay()
   }
 
-  /** Gives up an HTTP/1.1 connection whose request is in flight. */
+  /** Hands an HTTP/1.1 connection with an in-flight request over to the caller. */
   remove(socket: Socket): Http1Connection {
     return this.http1.remove(socket)
   }

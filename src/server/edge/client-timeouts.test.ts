@@ -20,14 +20,14 @@ function halfClosed(differences: object = {}, timeoutMs = TIMEOUT_MS) {
   return { socket, events, clients: new HalfClosedClients(connections, timeoutMs) }
 }
 
-test('HalfClosedClients: an empty write shows whether a client was reset', () => {
+test('HalfClosedClients: uses an empty write to detect a connection reset', () => {
   const { clients, events } = halfClosed()
   clients.tick(0)
   expect(events).toEqual(['write 0'])
 })
 
 test.each([
-  ['still sends', { readableEnded: false }],
+  ['is still sending', { readableEnded: false }],
   ['is being written to', { writableLength: 1 }],
   ['is gone', { writable: false }],
 ])('HalfClosedClients: a client that %s is left alone', (_name, differences) => {
@@ -37,7 +37,7 @@ test.each([
   expect(events).toEqual([])
 })
 
-test('HalfClosedClients: a client that gets nothing for the timeout is gone', () => {
+test('HalfClosedClients: closes a connection when nothing is written to it for the timeout', () => {
   const { clients, events } = halfClosed()
   clients.tick(5)
   clients.tick(5 + TIMEOUT_MS - 1)
@@ -46,7 +46,7 @@ test('HalfClosedClients: a client that gets nothing for the timeout is gone', ()
   expect(events).toEqual(['write 0', 'write 0', 'destroy'])
 })
 
-test('HalfClosedClients: bytes of a response begin the timeout again', () => {
+test('HalfClosedClients: response data restarts the timeout', () => {
   const { clients, events, socket } = halfClosed()
   clients.tick(0)
   socket.bytesWritten = 1
@@ -57,7 +57,7 @@ test('HalfClosedClients: bytes of a response begin the timeout again', () => {
   expect(events).toContain('destroy')
 })
 
-test('HalfClosedClients: a timeout of 0 waits for ever, and one that is reloaded counts', () => {
+test('HalfClosedClients: 0 disables the timeout, and a reloaded timeout takes effect', () => {
   const { clients, events } = halfClosed({}, 0)
   clients.tick(0)
   clients.tick(1e9)

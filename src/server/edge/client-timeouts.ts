@@ -3,7 +3,7 @@ import type { CoarseTimer, Ticking } from '../../net/loop/coarse-timer.ts'
 import { bodyPace, SlowBodies, type SlowBodyLimit } from './slow-bodies.ts'
 import { StalledReaders, type RespondingConnections } from './stalled-readers.ts'
 
-/** The settings in `proxy.http` that limit how long a client may do nothing. */
+/** The `proxy.http` settings that limit how long a client may be inactive. */
 export interface ClientTimeoutSettings {
   readonly readTimeoutMs: number
   readonly minBodyRate: number
@@ -12,9 +12,9 @@ export interface ClientTimeoutSettings {
 }
 
 /**
- * Ends requests whose client sends its body too slowly, does not read its response, or has closed
- * its connection unnoticed. All connections are checked once a second, so that a request costs no
- * timer.
+ * Aborts requests whose client sends the body too slowly, does not read the response, or has
+ * silently disconnected. All connections are polled once a second, which avoids a timer per
+ * request.
  */
 export class ClientTimeouts {
   readonly slowBodies: SlowBodies
@@ -53,27 +53,28 @@ export class ClientTimeouts {
   }
 }
 
-/** The number of bytes written to a half-closed client, and since when it has not changed. */
+/** The number of bytes written to a half-closed client, and when that number last changed. */
 interface Mark {
   readonly writtenBytes: number
   readonly sinceMs: number
 }
 
 /**
- * Ends connections of clients that ended their side after a request and are gone. A client that
- * waits for its response (`nc -N`) and a client that closed its connection send the same FIN.
- * Before the response a probe tells them apart (Http1ResponseWriter), but not within one or after
- * a proxy: so the connection is kept until nothing was written to it for the timeout.
+ * Closes connections whose client half-closed after its request and then went away. A client that
+ * still waits for its response (`nc -N`) sends the same FIN as one that closed the connection.
+ * Before the response starts, a probe tells them apart (Http1ResponseWriter), but that does not
+ * work mid-response or behind a proxy. The connection is therefore kept until nothing has been
+ * written to it for the timeout.
  *
- * A reset ends it earlier. Such a socket is not read any more, and only a read or a write reports
- * a reset: so an empty write is made once a second.
+ * A TCP reset closes it sooner. Only a read or a write reports a reset, and the socket is no longer
+ * read, so an empty write is made once a second.
  */
 export class HalfClosedClients implements Ticking {
   private readonly connections: RespondingConnections
   private readonly marks = new WeakMap<Socket, Mark>()
   private timeoutMs: number
 
-  /** `timeoutMs` is the longest wait for the next bytes of a response; 0 is for ever. */
+  /** `timeoutMs` is the maximum wait for the next response bytes. 0 disables the timeout. */
   constructor(connections: RespondingConnections, timeoutMs: number) {
     this.connections = connections
     this.timeoutMs = timeoutMs

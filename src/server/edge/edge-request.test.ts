@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { endpointOfHost, readEdgeRequest } from './edge-request.ts'
 
-/** Reads a request with these fields. */
+/** Parses a request with these headers. */
 function read(rawHeaders: string[], { method = 'GET', url = '/', minor = 1 } = {}) {
   const protocol = minor === 0 ? 'HTTP/1.0' : 'HTTP/1.1'
   return readEdgeRequest({ protocol, method, target: url, fields: rawHeaders }, { fieldsMax: 990 })
@@ -22,11 +22,11 @@ test.each([
   ['10.0.0.1:80', undefined],
   ['[::1]:80', undefined],
   ['1.2.3', '1'],
-])('endpointOfHost: the endpoint of host "%s" is %s', (name, endpointId) => {
+])('endpointFromHost: the endpoint for host "%s" is %s', (name, endpointId) => {
   expect(endpointOfHost(name)).toBe(endpointId)
 })
 
-test('readEdgeRequest: a field that names an endpoint goes before the host', () => {
+test('readEdgeRequest: an endpoint header takes precedence over the host', () => {
   const fields = [
     ...host('a.b'),
     'X-Pico-Endpoint',
@@ -39,7 +39,7 @@ test('readEdgeRequest: a field that names an endpoint goes before the host', () 
   expect(read(fields)).toMatchObject({ endpointId: 'c', host: 'a.b' })
 })
 
-test('readEdgeRequest: an endpoint id in a field is UTF-8', () => {
+test('readEdgeRequest: decodes the endpoint header as UTF-8', () => {
   const field = Buffer.from('münchen').toString('latin1')
   expect(read([...host('a'), 'x-piko-endpoint', field])).toMatchObject({ endpointId: 'münchen' })
 })
@@ -49,11 +49,11 @@ test.each([
   [['Content-Length', '0'], 'none'],
   [['content-LENGTH', '5'], 'length'],
   [['Transfer-Encoding', 'Chunked'], 'chunked'],
-])('readEdgeRequest: the body behind %j is %s', (fields, body) => {
+])('readEdgeRequest: the body framing for headers %j is %s', (fields, body) => {
   expect(read([...host('a.b'), ...fields])).toMatchObject({ body })
 })
 
-test('readEdgeRequest: HTTP/1.0 needs no Host, and two are refused in every version', () => {
+test('readEdgeRequest: Host is optional in HTTP/1.0, and duplicates are rejected in every version', () => {
   expect(read([], { minor: 0 })).toMatchObject({ host: '', endpointId: undefined })
   expect(read([])).toEqual({ status: 400, error: 'missing host' })
   expect(read([...host('a'), ...host('a')], { minor: 0 })).toHaveProperty('error')
@@ -64,18 +64,18 @@ test.each([
   ['http://a.b', { target: '/', host: 'a.b', endpointId: 'a' }],
   ['https://A.b:1/c?d', { target: '/c?d', host: 'A.b:1', endpointId: 'A' }],
   ['http://a.b?c', { target: '/?c', host: 'a.b' }],
-])('readEdgeRequest: the target %s is read as %j', (url, expected) => {
+])('readEdgeRequest: parses the target %s as %j', (url, expected) => {
   expect(read(host('x.y'), { url })).toMatchObject(expected)
 })
 
 test.each(['*', 'a', '', '/a b', '/\x0b', 'http://', 'http:///a', 'http://u@a/', 'ws://a/'])(
-  'readEdgeRequest: the target "%s" is refused',
+  'readEdgeRequest: rejects the target "%s"',
   (url) => {
     expect(read(host('x.y'), { url })).toEqual({ status: 400, error: 'invalid target' })
   },
 )
 
-test('readEdgeRequest: 990 fields are read, one more is a 431', () => {
+test('readEdgeRequest: accepts 990 headers and rejects 991 with a 431', () => {
   const fields = (count: number) => [
     ...host('a.b'),
     ...Array.from({ length: count - 1 }, (_, i) => [`x${i}`, '']).flat(),
@@ -84,7 +84,7 @@ test('readEdgeRequest: 990 fields are read, one more is a 431', () => {
   expect(read(fields(991))).toMatchObject({ status: 431 })
 })
 
-test('readEdgeRequest: any accepted fields have one host and one framing', () => {
+test('readEdgeRequest: every accepted header list has exactly one host and one body framing', () => {
   const name = fc.constantFrom('Host', 'host', 'Transfer-Encoding', 'Content-Length', 'X')
   const value = fc.constantFrom('', 'a.b', 'a,b', 'chunked', 'gzip', '0', '5', 'u@a', '[::1]:1')
   fc.assert(

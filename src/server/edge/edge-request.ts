@@ -22,8 +22,8 @@ import { hostNameOf } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
 /**
- * A client's request. The values that decide over it are read once, so that routing, access
- * control, limits and logs use the same ones.
+ * A parsed client request. Its key attributes are extracted once, so that routing, access control,
+ * limits and logging all see the same values.
  */
 export interface EdgeRequest {
   readonly protocol: ClientProtocol
@@ -31,43 +31,51 @@ export interface EdgeRequest {
   /** Origin-form, or `*` for OPTIONS. */
   readonly target: string
   readonly host: string
-  /** As the request has it. Access control resolves the label of a host to an endpoint id. */
+  /**
+   * The endpoint name as sent. Access control later resolves a host label to the actual endpoint
+   * id.
+   */
   readonly endpointId: string | undefined
-  /** `endpointId` is the first label of the host, whose case has no meaning. */
+  /**
+   * True if `endpointId` came from the first label of the host, and is therefore case-insensitive.
+   */
   readonly isNamedByHost: boolean
-  /** The target is Piko's own route for TCP connections. */
+  /** True if the target is Piko's TCP tunnelling route. */
   readonly isTcp: boolean
   readonly body: 'none' | 'length' | 'chunked'
   readonly fields: Readonly<Fields>
   readonly lines?: ReceivedHead['lines']
   readonly requestId?: RequestId | undefined
-  /** The tenant whose token it has. */
+  /** The tenant that the request's token belongs to. */
   readonly tenantId?: string | undefined
-  /** The grant of its token. */
+  /** The permissions granted by the request's token. */
   readonly grant?: Grant | undefined
-  /** Who sent it, if a rule of access found out. */
+  /** The authenticated caller, if an access rule identified one. */
   readonly caller?: Revocable | undefined
-  /** Fields of Piko's for the service, which nothing that the client sent can remove. */
+  /** Headers that Piko adds for the service. Nothing that the client sends can remove them. */
   readonly vouched?: Readonly<Fields> | undefined
 }
 
-/** The settings by which requests are read. */
+/** The settings for parsing requests. */
 export interface EdgeSettings {
   readonly fieldsMax: number
   readonly ids?: RequestIds | undefined
-  /** Whether `x-piko-endpoint` names the endpoint; otherwise only the host does. */
+  /** Whether `x-piko-endpoint` may select the endpoint. If false, only the host does. */
   readonly endpointHeader?: boolean
-  /** The host under which listeners register at this port. It names no endpoint. */
+  /** The host at which listeners register on this port. It does not map to an endpoint. */
   readonly agentHost?: string | undefined
 }
 
 /**
- * Each pass through Piko adds this field (RFC 8586). Via would do the same, but servers such as
- * nginx stop compressing when they see it.
+ * The loop detection header (RFC 8586), added on each pass through Piko. Via would also work, but
+ * servers such as nginx disable compression when they see it.
  */
 export const LOOP_FIELD = ['CDN-Loop', 'piko'] as const
 
-/** A service may call other endpoints with the fields of its request, so one pass is no loop. */
+/**
+ * A service may copy its request headers into calls to other endpoints, so a few passes do not
+ * indicate a loop.
+ */
 const PASSES_MAX = 10
 
 const TCP_NEEDS_UPGRADE: LocalReply = {
@@ -77,7 +85,8 @@ const TCP_NEEDS_UPGRADE: LocalReply = {
 }
 
 /**
- * Refuses requests that a proxy must not forward, and finds the endpoint that the request names.
+ * Validates a request head, rejecting what a proxy must not forward, and determines the requested
+ * endpoint.
  */
 export function readEdgeRequest(
   { protocol, method, target, fields, lines, hasBody, error: headError }: ReceivedHead,
@@ -116,30 +125,33 @@ export function readEdgeRequest(
     isNamedByHost,
     isTcp: tcpEndpointId !== undefined,
     body: bodyOf(deciding, hasBody),
-    // A second id, or one that is malformed, gives way to the one that is logged.
+    // Drop duplicate and malformed request ids, so that the service sees the id that is logged.
     fields: hasBadId ? withOneId(fields, sentId) : fields,
     lines,
     requestId: ids?.of(sentId),
   }
 }
 
-/** Who sent the request, for logs; undefined if nobody knows. */
+/** Returns the caller's name for logs, or undefined if it is unknown. */
 export function callerName({ caller, grant }: EdgeRequest): string | undefined {
   return caller?.name ?? (caller ?? grant)?.subject
 }
 
-/** Whether the value of a Host field is the host under which listeners register. */
+/** Whether a Host header value is the host at which listeners register. */
 export function isAgentHost(host: string, agentHost: string | undefined): boolean {
   return agentHost !== undefined && hostNameOf(host) === agentHost
 }
 
-/** Whether a listener asks for a tunnel. Under other hosts, the same paths belong to services. */
+/**
+ * Whether the request is a listener opening a tunnel. On other hosts, the same paths belong to
+ * services.
+ */
 export function isDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isNamedByHost) return false
   return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
 }
 
-/** Whether a client asks for the program. No service may respond in the node's place. */
+/** Whether the request downloads the Piko program. Only the node may answer it, never a service. */
 export function isDownload(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isNamedByHost) return false
   return isAgentHost(request.host, agentHost) && isDownloadPath(request.target)
@@ -151,8 +163,8 @@ function withOneId(fields: Readonly<Fields>, id: string | undefined): Fields {
 }
 
 /**
- * In HTTP/2 a body may have neither a length nor a coding; it is forwarded in chunks. One with the
- * length 0 may still have trailers.
+ * Determines the body framing. An HTTP/2 body may have neither a length nor a transfer coding, and
+ * is then forwarded chunked. A body of length 0 may still have trailers.
  */
 function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeRequest['body'] {
   if (hasBody === undefined) return deciding.body
@@ -160,7 +172,7 @@ function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeReq
   return deciding.contentLength === undefined ? 'chunked' : 'length'
 }
 
-/** The response to a well-formed request that is refused in any case. */
+/** Returns the reply for a well-formed request that must be rejected regardless of its endpoint. */
 export function refusalOf(
   { isTcp, fields }: EdgeRequest,
   expectation: Expectation,
@@ -169,13 +181,13 @@ export function refusalOf(
   return isTcp ? TCP_NEEDS_UPGRADE : loopRefusal(fields)
 }
 
-/** The response to a request that runs in a circle (RFC 9110 §7.6). */
+/** Returns an error reply if the request is in a forwarding loop (RFC 9110 §7.6). */
 export function loopRefusal(fields: Readonly<Fields>): LocalReply | undefined {
   const passes = listMembers(fields, 'cdn-loop').filter((member) => member === LOOP_FIELD[1])
   return passes.length >= PASSES_MAX ? ERROR_REPLIES.loop : undefined
 }
 
-/** A refused request, for the access log. */
+/** Builds a minimal EdgeRequest from a rejected head, for the access log. */
 export function refusedRequest(head: ReceivedHead): EdgeRequest {
   const { protocol, method, target, fields } = head
   return {
@@ -196,12 +208,12 @@ function isEndpointField(name: string): boolean {
   return isField(name, ENDPOINT_FIELD) || isField(name, OLD_ENDPOINT_FIELD)
 }
 
-/** Decodes an endpoint id: field values arrive as latin1, and endpoint ids are UTF-8. */
+/** Decodes an endpoint id. Header values arrive as latin1, but endpoint ids are UTF-8. */
 function utf8Of(value: string): string {
   return /[\x80-\xff]/.test(value) ? Buffer.from(value, 'latin1').toString('utf8') : value
 }
 
-/** The first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */
+/** Returns the first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */
 export function endpointOfHost(host: string): string | undefined {
   const name = host.replace(/:\d*$/, '')
   const dot = name.indexOf('.')
@@ -209,12 +221,14 @@ export function endpointOfHost(host: string): string | undefined {
   return name.slice(0, dot)
 }
 
-/** The only path below /_piko that belongs to Piko. Others lead to the service. */
+/**
+ * The only path under /_piko that is reserved for Piko. All others are forwarded to the service.
+ */
 const TCP_ROUTE = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?.*)?$/
 
 /**
- * The endpoint in a target of the TCP route, percent-decoded. Null when the encoding is malformed,
- * undefined for other targets.
+ * Returns the percent-decoded endpoint id from a TCP route target. Returns null if the encoding is
+ * malformed, and undefined for other targets.
  */
 function tcpEndpointOf(target: string): string | null | undefined {
   const segment = target.startsWith('/_piko/') ? TCP_ROUTE.exec(target)?.[1] : undefined

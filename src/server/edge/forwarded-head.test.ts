@@ -24,7 +24,7 @@ function lines(text: string): string[] {
   return rest
 }
 
-test('forwardedHead: names the host and the client, and ends the connection', () => {
+test('buildForwardedHead: sets Host, the X-Forwarded headers and Connection: close', () => {
   expect(
     lines(forwardedHead(requestWith(['Accept', '*/*', 'host', 'x']), CLIENT, undefined)),
   ).toEqual([
@@ -38,13 +38,13 @@ test('forwardedHead: names the host and the client, and ends the connection', ()
   ])
 })
 
-test('forwardedHead: hop-by-hop fields and Piko’s own are removed in any case', () => {
+test('buildForwardedHead: removes hop-by-hop and Piko headers, case-insensitively', () => {
   const fields = ['X-PIKO-Forward', 'true', 'x-piko-authorization', 't', 'X-Piko-Tenant-Id', 't']
   const head = forwardedHead(requestWith([...fields, 'Keep-Alive', 'x']), CLIENT, undefined)
   expect(head).not.toMatch(/x-piko|keep-alive/i)
 })
 
-test('forwardedHead: Connection removes ordinary fields, and none that routing uses', () => {
+test('buildForwardedHead: Connection can remove ordinary headers but not those used for routing', () => {
   const fields = ['Connection', 'x-own, x-piko-endpoint, content-length, x-forwarded-for']
   const named = [
     'X-Own',
@@ -63,13 +63,13 @@ test('forwardedHead: Connection removes ordinary fields, and none that routing u
   expect(head).toContain('X-Forwarded-For: 1.1.1.1, 9.9.9.9')
 })
 
-test('forwardedHead: X-Forwarded fields of a trusted proxy are kept, others are replaced', () => {
+test('buildForwardedHead: keeps X-Forwarded headers from a trusted proxy and replaces all others', () => {
   const said = requestWith(['X-Forwarded-Host', 'shop', 'X-Forwarded-Proto', 'https'])
   expect(forwardedHead(said, PROXY, undefined)).toMatch(/Host: shop[^]*Proto: https/)
   expect(forwardedHead(said, CLIENT, undefined)).toMatch(/Host: a\.b[^]*Proto: http\r/)
 })
 
-test('forwardedHead: the policy decides over X-Forwarded-For of other clients', () => {
+test('buildForwardedHead: applies the policy to X-Forwarded-For from untrusted clients', () => {
   const said = requestWith([
     'X-Forwarded-For',
     '1.1.1.1',
@@ -85,7 +85,7 @@ test('forwardedHead: the policy decides over X-Forwarded-For of other clients', 
   expect(seen(PROXY)).toBe('X-Forwarded-For: 1.1.1.1, 2.2, 9.9.9.9')
 })
 
-test('forwardedHead: Connection never removes fields of a trusted proxy about the client', () => {
+test("buildForwardedHead: Connection never removes a trusted proxy's client identity headers", () => {
   const said = [
     'Connection',
     'x-real-ip, x-forwarded-port',
@@ -97,7 +97,7 @@ test('forwardedHead: Connection never removes fields of a trusted proxy about th
   expect(forwardedHead(requestWith(said), PROXY, undefined)).toMatch(/X-Real-IP: 1[^]*Port: 2/)
 })
 
-test('forwardedHead: an Authorization that repeats the token for Piko is removed', () => {
+test('buildForwardedHead: removes an Authorization header that duplicates the Piko token', () => {
   const token = ['x-piko-authorization', 'Bearer a.b.c']
   const sent = (value: string, own: string[] = token) =>
     forwardedHead(requestWith(['Authorization', value, ...own]), CLIENT, undefined)
@@ -108,7 +108,7 @@ test('forwardedHead: an Authorization that repeats the token for Piko is removed
   expect(sent('Bearer a.b.c', [])).toContain('Authorization: Bearer a.b.c')
 })
 
-test('forwardedHead: a service sees only the endpoint field that routing used', () => {
+test('buildForwardedHead: forwards only the endpoint header that routing used', () => {
   const head = forwardedHead(
     requestWith(['x-piko-endpoint', '', 'X-Pico-Endpoint', 'a', 'x-piko-endpoint', 'b']),
     CLIENT,
@@ -117,7 +117,7 @@ test('forwardedHead: a service sees only the endpoint field that routing used', 
   expect(head.match(/x-pi[ck]o-.*/gi)).toEqual(['X-Pico-Endpoint: a'])
 })
 
-test('forwardedHead: has fields of its own for an upgrade and for a chunked body', () => {
+test('buildForwardedHead: sets its own headers for an upgrade and for a chunked body', () => {
   const fields = ['Connection', 'Upgrade', 'Upgrade', 'chat', 'Transfer-Encoding', 'chunked']
   expect(lines(forwardedHead(requestWith(fields), CLIENT, 'chat')).slice(-2)).toEqual([
     'Connection: Upgrade',

@@ -5,32 +5,32 @@ import { type EdgeRequest, LOOP_FIELD } from './edge-request.ts'
 import { fieldKind } from './identity-fields.ts'
 
 /**
- * Which fields about its own identity a client may send to a service (`proxy.forwarded`): none of
- * them, only X-Forwarded-For, or all of them, as a trusted proxy may.
+ * Which client identity headers are forwarded to the service (`proxy.forwarded`): none, only
+ * X-Forwarded-For, or all of them, as for a trusted proxy.
  */
 export type ForwardedPolicy = 'replace' | 'append' | 'trust'
 
-/** The client of a request, as its connection shows it. */
+/** What the connection reveals about a request's client. */
 export interface ClientInfo {
   readonly address: string
   readonly scheme: 'http' | 'https'
-  /** The client is one of `proxy.trusted_proxies`: its fields about the client are kept. */
+  /** True if the peer is in `proxy.trusted_proxies`. Its client identity headers are then kept. */
   readonly isProxy: boolean
-  /** Applies to other clients. */
+  /** The policy for peers that are not trusted proxies. */
   readonly forwarded: ForwardedPolicy
 }
 
 /**
- * Whether a field stays although the client's Connection field lists it: services rely on it for
- * the host, the endpoint or the client's identity.
+ * Whether a header is kept even if the client's Connection header lists it. Services rely on these
+ * for the host, the endpoint or the client's identity.
  */
 function isKept(lowerName: string): boolean {
   return lowerName === 'content-length' || fieldKind(lowerName) !== 'ordinary'
 }
 
 /**
- * The request head for the upstream: the client's fields without hop-by-hop fields, X-Forwarded-*
- * fields about the client, and `Connection: close`, since a stream carries one request.
+ * Serializes the request head for the upstream. Removes hop-by-hop headers, adds the X-Forwarded-*
+ * headers, and sets `Connection: close`, since each stream carries one request.
  */
 export function forwardedHead(
   request: EdgeRequest,
@@ -62,26 +62,29 @@ export function forwardedHead(
   })
 }
 
-/** A method that expects content has a length even without any (RFC 9110 §8.6). */
+/**
+ * Whether `Content-Length: 0` must be added. Methods that expect content send a length even when
+ * the body is empty (RFC 9110 §8.6).
+ */
 function lacksLength({ method, fields }: EdgeRequest): boolean {
   const expectsContent = method === 'POST' || method === 'PUT' || method === 'PATCH'
   return expectsContent && fieldValue(fields, 'content-length') === undefined
 }
 
 interface ReceivedFields {
-  /** Fields that are forwarded unchanged. */
+  /** Headers that are forwarded unchanged. */
   readonly fields: Fields
-  /** '' when there is none that the policy keeps. */
+  /** Empty if there is none, or if the policy drops it. */
   forwardedFor: string
   forwardedHost: string | undefined
   forwardedProto: string | undefined
-  /** Piko's token, if it was in `x-piko-authorization`. */
+  /** The Piko token from `x-piko-authorization`, if any. */
   token: string
   hasAuthorization: boolean
   hasEndpoint: boolean
 }
 
-/** Sorts the client's fields by what the policy allows. */
+/** Classifies the client's headers and drops those that the policy does not allow. */
 function readFields(fields: Readonly<Fields>, policy: ForwardedPolicy): ReceivedFields {
   const received: ReceivedFields = {
     fields: [],
@@ -110,7 +113,8 @@ function readField(
       received.hasAuthorization = true
       break
     case 'endpoint':
-      // Only the field that routing used (readEdgeRequest). A second one may have another value.
+      // Forward only the header that routing used (readEdgeRequest). A duplicate could have a
+      // different value.
       if (received.hasEndpoint || value === '') return
       received.hasEndpoint = true
       break
@@ -140,7 +144,7 @@ function readField(
   received.fields.push(name, value)
 }
 
-/** The fields without an Authorization field that repeats Piko's token under any scheme. */
+/** Removes any Authorization header that duplicates the Piko token, whatever its scheme. */
 function withoutCopies({ fields, token, hasAuthorization }: ReceivedFields): Fields {
   if (token === '' || !hasAuthorization) return fields
   const secret = credentialsOf(token)
@@ -153,7 +157,7 @@ function withoutCopies({ fields, token, hasAuthorization }: ReceivedFields): Fie
   return kept
 }
 
-/** The part after the scheme. */
+/** Returns the part of an Authorization value after the scheme. */
 function credentialsOf(value: string): string {
   return value.slice(value.trimEnd().lastIndexOf(' ') + 1).trimEnd()
 }

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { fieldKind, IDENTITY_FIELDS } from './identity-fields.ts'
 
-test('fieldKind: fields that identify the client are recognised in any case', () => {
+test('getHeaderKind: recognizes client identity headers case-insensitively', () => {
   for (const name of [...IDENTITY_FIELDS, 'x-forwarded-port', 'x-forwarded-anything']) {
     expect([name, fieldKind(name)]).toEqual([name, 'identity'])
     expect(fieldKind(name.toUpperCase())).toBe('identity')
   }
 })
 
-test('fieldKind: a name that some servers take for such a field is a look-alike', () => {
+test('getHeaderKind: a name that some servers treat as an identity header is a look-alike', () => {
   for (const sign of "_.!#$%&'*+^`|~") {
     for (const name of ['x-forwarded-for', 'x-real-ip', 'cf-connecting-ip', 'x-forwarded-port']) {
       expect(fieldKind(name.replaceAll('-', sign))).toBe('look-alike')
@@ -19,7 +19,7 @@ test('fieldKind: a name that some servers take for such a field is a look-alike'
   }
 })
 
-test('fieldKind: names that only resemble such a field are ordinary', () => {
+test('getHeaderKind: names that are merely similar to an identity header are ordinary', () => {
   for (const name of [
     'x-real-ipx',
     'xx-real-ip',
@@ -34,7 +34,7 @@ test('fieldKind: names that only resemble such a field are ordinary', () => {
   }
 })
 
-test("fieldKind: Piko's own fields are private except for the endpoint and the token", () => {
+test('getHeaderKind: Piko headers are private, except for the endpoint and token headers', () => {
   expect(fieldKind('X-Piko-Endpoint')).toBe('endpoint')
   expect(fieldKind('x-pico-endpoint')).toBe('endpoint')
   expect(fieldKind('X-Piko-Authorization')).toBe('token')

@@ -1,28 +1,28 @@
 import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD, TOKEN_FIELD } from '../../protocol/header-fields.ts'
 
 /**
- * Kinds of fields by which a service identifies the client, and of Piko's own fields. Whether one
- * is forwarded depends on the client (docs/reference/forwarded-fields.md).
+ * Classifies client identity headers and Piko's own headers. Whether one is forwarded depends on
+ * how far the client is trusted (docs/reference/forwarded-fields.md).
  */
 export type FieldKind =
   | 'ordinary'
-  /** Names the endpoint. It is forwarded. */
+  /** Selects the endpoint. Forwarded to the service. */
   | 'endpoint'
-  /** Piko's token. */
+  /** Carries the Piko token. */
   | 'token'
-  /** Another field of Piko, or a spelling of one. It is never forwarded. */
+  /** Any other Piko header, or a look-alike of one. Never forwarded. */
   | 'private'
   | 'authorization'
   | 'host'
   | 'forwarded-for'
   | 'forwarded-host'
   | 'forwarded-proto'
-  /** Another field that identifies the client. */
+  /** Any other header that identifies the client. */
   | 'identity'
-  /** A name that some servers take for one of these fields. */
+  /** A name that some servers treat as one of these headers, such as `X_Real_IP`. */
   | 'look-alike'
 
-/** The kinds of fields with fixed names. */
+/** Maps exact header names to their kind. */
 const KINDS: Readonly<Record<string, FieldKind>> = {
   host: 'host',
   authorization: 'authorization',
@@ -35,8 +35,8 @@ const KINDS: Readonly<Record<string, FieldKind>> = {
 }
 
 /**
- * Fields of proxies, CDNs and clouds that identify the client. Every name that begins with
- * `x-forwarded-` does, too.
+ * Client identity headers used by proxies, CDNs and cloud providers. All `x-forwarded-` headers
+ * also count.
  */
 export const IDENTITY_FIELDS = [
   'ali-cdn-real-ip',
@@ -76,13 +76,13 @@ export const IDENTITY_FIELDS = [
 const FORWARDED = 'x-forwarded-'
 const OWN = ['x-piko-', 'x-pico-'] as const
 
-/** Names by length, so that most fields of a request are compared with few names. */
+/** Known names indexed by length, so that most request headers need few comparisons. */
 const BY_LENGTH: readonly (readonly string[] | undefined)[] = namesByLength([
   ...Object.keys(KINDS),
   ...IDENTITY_FIELDS,
 ])
 
-/** The kind of a field, whatever the case and spelling of its name. */
+/** Classifies a header by name, ignoring case and detecting look-alikes. */
 export function fieldKind(name: string): FieldKind {
   const candidates = BY_LENGTH[name.length]
   if (candidates !== undefined) {
@@ -95,12 +95,12 @@ export function fieldKind(name: string): FieldKind {
   return first === LOWER_X || first === UPPER_X ? namespaceKind(name) : 'ordinary'
 }
 
-/** Whether some server takes `name` for `lowerName`. */
+/** Whether some servers treat `name` as `lowerName`. */
 export function isSpellingOf(name: string, lowerName: string): boolean {
   return name.length === lowerName.length && matchStart(name, lowerName) !== 'none'
 }
 
-/** Whether some server takes the beginning of `name` for `lowerPrefix`. */
+/** Whether some servers treat `name` as starting with `lowerPrefix`. */
 export function beginsLike(name: string, lowerPrefix: string): boolean {
   return matchStart(name, lowerPrefix) !== 'none'
 }
@@ -119,9 +119,9 @@ function namespaceKind(name: string): FieldKind {
 }
 
 /**
- * Whether `name` begins with `lowerName`. Servers that pass fields on as CGI variables turn every
- * `-` into `_` (RFC 3875 §4.1.18), and some do so with all other signs: they read `X_Real.IP` as
- * `X-Real-IP`.
+ * Tests whether `name` starts with `lowerName`. Servers that expose headers as CGI variables
+ * convert every `-` to `_` (RFC 3875 §4.1.18), and some convert all other punctuation too, so they
+ * read `X_Real.IP` as `X-Real-IP`.
  */
 function matchStart(name: string, lowerName: string): 'exact' | 'look-alike' | 'none' {
   if (name.length < lowerName.length) return 'none'

@@ -3,25 +3,25 @@ import { isField, withoutField, type Fields } from '../../http/fields.ts'
 
 const FIELD = 'x-request-id'
 
-/** An id of a client is at most this long, and has no blanks. */
+/** A valid client-supplied id: up to 128 printable ASCII characters, without spaces. */
 const WELL_FORMED = /^[!-~]{1,128}$/
 
 const ID_BYTES = 8
 
-/** The id that names a request in the logs of all programs that handle it. */
+/** The id that correlates a request across the logs of every program that handles it. */
 export interface RequestId {
   readonly id: string
-  /** The client, or a proxy in front, sent it. */
+  /** True if the client, or a proxy in front of Piko, supplied the id. */
   readonly isClients: boolean
 }
 
-/** Makes the ids of requests that have none: 64 random bits each, so that none can be guessed. */
+/** Generates ids for requests that lack one. Each has 64 random bits, so it cannot be guessed. */
 export class RequestIds {
-  /** Random bytes for the next ids: to ask the system for each id would cost more than the rest. */
+  /** A pool of random bytes. Fetching them separately for each id would dominate the cost. */
   private readonly random = Buffer.alloc(512 * ID_BYTES)
   private used = this.random.length
 
-  /** `sent` is the client's id, if it sent a well-formed one. */
+  /** Returns the client's id if it sent a well-formed one (`clientId`), and a new id otherwise. */
   of(sent: string | undefined): RequestId {
     return sent === undefined
       ? { id: this.next(), isClients: false }
@@ -46,7 +46,7 @@ export function isRequestId(value: string): boolean {
   return WELL_FORMED.test(value)
 }
 
-/** Services get one id: that of the log. */
+/** Removes all request id headers, so that the service gets only the id that is logged. */
 export function withoutRequestId(fields: Readonly<Fields>): Fields {
   return withoutField(fields, FIELD)
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { SlowBodies } from './slow-bodies.ts'
 import type { IncomingBody, SlowBodyLimit } from './slow-bodies.ts'
 
-/** A body that the test sends by hand, and what became of it. */
+/** A fake body that the test feeds manually, and its outcome. */
 class Body implements IncomingBody {
   requestBytes = 0
   awaitsClient = true
@@ -28,14 +28,14 @@ function watched(limits: { idleMs: number; minRate: number }) {
   return { bodies, body, exceeded, run }
 }
 
-test('SlowBodies: a body that does not move for too long is ended, once', () => {
+test('SlowBodies: aborts a stalled body exactly once', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 0 })
   run(40)
   expect(exceeded).toEqual(['read_timeout'])
   expect(body.ended).toBe(1)
 })
 
-test('SlowBodies: a body that moves is never ended, however long it takes', () => {
+test('SlowBodies: never aborts a body that makes progress, however long it takes', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 0 })
   run(3_600, (second) => {
     if (second % 9 === 0) body.requestBytes += 1
@@ -43,7 +43,7 @@ test('SlowBodies: a body that moves is never ended, however long it takes', () =
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodies: a body below the lowest rate is ended if there is such a limit', () => {
+test('SlowBodies: aborts a body below the minimum rate, if one is set', () => {
   const fast = watched({ idleMs: 10_000, minRate: 100 })
   fast.run(300, () => (fast.body.requestBytes += 101))
   expect(fast.exceeded).toEqual([])
@@ -52,7 +52,7 @@ test('SlowBodies: a body below the lowest rate is ended if there is such a limit
   expect(slow.exceeded).toEqual(['min_body_rate'])
 })
 
-test('SlowBodies: a changed limit applies to bodies in flight, too', () => {
+test('SlowBodies: a changed limit also applies to in-flight bodies', () => {
   const { bodies, exceeded, run } = watched({ idleMs: 0, minRate: 0 })
   run(40)
   bodies.configure({ idleMs: 10_000, minRate: 0 })
@@ -60,14 +60,14 @@ test('SlowBodies: a changed limit applies to bodies in flight, too', () => {
   expect(exceeded).toEqual(['read_timeout'])
 })
 
-test('SlowBodies: time in which the upstream takes no bytes does not count', () => {
+test('SlowBodies: time under upstream backpressure does not count', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 100 })
   body.awaitsClient = false
   run(300)
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodies: without limits no body is ended, and finished requests are forgotten', () => {
+test('SlowBodies: aborts nothing without limits, and stops tracking finished requests', () => {
   const unlimited = watched({ idleMs: 0, minRate: 0 })
   unlimited.run(3_600)
   expect(unlimited.exceeded).toEqual([])

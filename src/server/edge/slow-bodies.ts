@@ -1,25 +1,24 @@
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
 
-/** A request whose body is not complete. */
+/** A request whose body is still being received. */
 export interface IncomingBody {
-  /** Bytes of the body so far. */
+  /** The number of body bytes received so far. */
   readonly requestBytes: number
-  /** Whether the request waits for the client, not for its upstream. */
+  /** Whether the request is waiting for the client rather than for the upstream. */
   readonly awaitsClient: boolean
-  /** Ends the request: its body arrived too slowly. */
+  /** Aborts the request because its body arrived too slowly. */
   tooSlow(): void
 }
 
 export type SlowBodyLimit = 'read_timeout' | 'min_body_rate'
 
 export interface BodyPace {
-  /** The longest pause in the middle of a body; 0 is no limit. */
+  /** The maximum pause within a body. 0 disables the limit. */
   readonly idleMs: number
-  /** Bytes per second, over RATE_WINDOW_MS; 0 is no limit. */
+  /** The minimum rate in bytes per second, averaged over RATE_WINDOW_MS. 0 disables the limit. */
   readonly minRate: number
 }
 
-/** The limits that the settings contain. */
 export function bodyPace(http: {
   readonly readTimeoutMs: number
   readonly minBodyRate: number
@@ -31,10 +30,12 @@ export interface SlowBodiesOptions extends BodyPace {
   readonly exceeded: (limit: SlowBodyLimit) => void
 }
 
-/** Long enough for clients that pause or lose their network for a moment. */
+/** Long enough to tolerate clients that pause or briefly lose connectivity. */
 const RATE_WINDOW_MS = 30_000
 
-/** The size of a body when bytes last arrived, and the start of the window for the rate. */
+/**
+ * A body's size and the time when data last arrived, and the same at the start of the rate window.
+ */
 interface Mark {
   bytes: number
   movedMs: number
@@ -43,8 +44,8 @@ interface Mark {
 }
 
 /**
- * Ends requests whose clients send their bodies too slowly. All requests are checked once a second.
- * The time in which a request waits for its upstream does not count.
+ * Aborts requests whose clients send the body too slowly. All requests are polled once a second.
+ * Time spent waiting for the upstream does not count.
  */
 export class SlowBodies implements Ticking {
   private options: SlowBodiesOptions
@@ -67,7 +68,7 @@ export class SlowBodies implements Ticking {
     this.marks.delete(body)
   }
 
-  /** Ends a request whose body has not moved for the time that its upstream had. */
+  /** Aborts a request whose body made no progress during the whole upstream timeout. */
   stalled(body: IncomingBody): void {
     this.end(body, 'read_timeout')
   }

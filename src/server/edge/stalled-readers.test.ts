@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { expect, test } from 'vitest'
 import { StalledReaders } from './stalled-readers.ts'
 
-/** As much of a client's connection as is looked at. */
+/** The subset of a client socket that StalledReaders reads. */
 class FakeConnection {
   bytesWritten = 500
   writableLength = 500
@@ -14,7 +14,7 @@ class FakeConnection {
   }
 }
 
-/** Looks at a connection at these times, after `happens` did its part at each. */
+/** Polls a connection at the given times, calling `happens` before each poll. */
 function watched(
   times: readonly number[],
   happens: (socket: FakeConnection, ms: number) => void = () => {},
@@ -35,20 +35,20 @@ function watched(
   return socket.destroyed
 }
 
-test('StalledReaders: a client that reads nothing of its response is closed', () => {
+test('StalledReaders: closes a client that does not read its response', () => {
   expect(watched([0, 99])).toBe(false)
   expect(watched([0, 100, 200])).toBe(true)
 })
 
 test.each<[string, (socket: FakeConnection, ms: number) => void]>([
-  ['takes a little', (socket, ms) => void (socket.writableLength = 500 - ms / 10)],
-  ['takes a part of one write', (socket, ms) => void (socket._handle.writeQueueSize = 500 - ms)],
-  ['has taken everything', (socket) => void (socket.writableLength = 0)],
-])('a client that %s is not', (_what, happens) => {
+  ['reads slowly', (socket, ms) => void (socket.writableLength = 500 - ms / 10)],
+  ['reads part of one write', (socket, ms) => void (socket._handle.writeQueueSize = 500 - ms)],
+  ['has read everything', (socket) => void (socket.writableLength = 0)],
+])('StalledReaders: does not close a client that %s', (_what, happens) => {
   expect(watched([0, 90, 180, 270], happens)).toBe(false)
 })
 
-test('StalledReaders: further bytes of the upstream are not progress of the client', () => {
+test('StalledReaders: more data from the upstream does not count as client progress', () => {
   const more = (socket: FakeConnection) => {
     socket.bytesWritten += 100
     socket.writableLength += 100
@@ -56,6 +56,6 @@ test('StalledReaders: further bytes of the upstream are not progress of the clie
   expect(watched([0, 50, 100], more)).toBe(true)
 })
 
-test('StalledReaders: 0 is no limit', () => {
+test('StalledReaders: 0 disables the timeout', () => {
   expect(watched([0, 1e9], () => {}, 0)).toBe(false)
 })

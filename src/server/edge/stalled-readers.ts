@@ -3,8 +3,8 @@ import type { Ticking } from '../../net/loop/coarse-timer.ts'
 import { queuedBytesOf } from '../../net/socket/queued-bytes.ts'
 
 /**
- * The connections of clients that wait for a response. Upgraded connections are not among them:
- * their protocols notice lost clients themselves.
+ * The connections whose clients are waiting for a response. Upgraded connections are excluded,
+ * because their protocols detect dead clients themselves.
  */
 export interface RespondingConnections {
   responding(): Iterable<Socket>
@@ -12,12 +12,12 @@ export interface RespondingConnections {
 
 export interface StalledReadersOptions {
   readonly connections: RespondingConnections
-  /** How long a client may read nothing although bytes wait for it; 0 is no limit. */
+  /** How long a client may go without reading while data is pending. 0 disables the limit. */
   readonly timeoutMs: number
   readonly exceeded: () => void
 }
 
-/** The bytes that wait for a client, and since when none of them was sent. */
+/** A socket's sent and queued byte counts, and when they last changed. */
 interface Mark {
   readonly sentBytes: number
   readonly queuedBytes: number
@@ -25,8 +25,8 @@ interface Mark {
 }
 
 /**
- * Closes connections whose clients do not read the response that waits for them. All busy
- * connections are checked once a second, so that responses need no timer of their own.
+ * Closes connections whose clients do not read their pending response. All busy connections are
+ * polled once a second, which avoids a timer per response.
  */
 export class StalledReaders implements Ticking {
   private readonly connections: RespondingConnections

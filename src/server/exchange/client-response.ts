@@ -9,30 +9,30 @@ import type { BodyObserver } from '../routing/client-exchange.ts'
 import { reportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
-  /** The agent reports that its service gave no response. */
+  /** Called when the agent reports that its service did not respond. */
   failed(reply: LocalReply): void
-  /** The response begins. Returns the fields that the client gets. */
+  /** Called when the response starts. Returns the headers to send to the client. */
   responding(head: ResponseHead): Fields
-  /** The client takes bytes again. */
+  /** Called when the client can accept more data. */
   drained(): void
-  /** The upstream's response is complete, and all of it was written. */
+  /** Called when the upstream's response is complete and fully written. */
   responded(): void
-  /** The client has its response, or is gone. */
+  /** Called when the client has received its response or has disconnected. */
   clientDone(): void
 }
 
-/** Passes an upstream's response on to the client, and counts what the client was sent. */
+/** Forwards an upstream's response to the client, and records what was sent. */
 export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   private readonly writer: ResponseWriter
   private readonly handler: ClientResponseHandler
   private readonly observer: BodyObserver | undefined
-  /** Whether the client takes no more bytes now. */
+  /** True while the client applies backpressure. */
   isBlocked = false
-  /** The status that the client was sent; 0 before the head. */
+  /** The status sent to the client, or 0 before the head is sent. */
   status = 0
   fields: Fields = []
   byteCount = 0
-  /** The client gets an error response in place of the agent's. */
+  /** True if the agent's response was replaced with a local error reply. */
   private isReplaced = false
 
   constructor(writer: ResponseWriter, handler: ClientResponseHandler, observer?: BodyObserver) {
@@ -42,7 +42,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     writer.attach(this)
   }
 
-  /** After the head, a 1xx response has no meaning any more. */
+  /** Forwards a 1xx response, unless the final response has already started. */
   informational(head: ResponseHead): void {
     if (this.writer.hasBegun) return
     this.writer.informational({ ...head, fields: withoutHopByHop(head.fields) })
@@ -72,7 +72,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     this.handler.responded()
   }
 
-  /** Sends a response of Piko's own; no other has begun. */
+  /** Sends a local reply. No other response may have started. */
   sendReply(reply: LocalReply): void {
     const { status, fields, byteCount } = this.writer.sendReply(reply)
     this.status = status
@@ -80,7 +80,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     this.byteCount = byteCount
   }
 
-  /** Breaks off a response that will not be completed. */
+  /** Aborts a response that cannot be completed. */
   truncate(why: LocalReply): void {
     this.writer.abort(why)
   }

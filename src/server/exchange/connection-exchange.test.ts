@@ -22,7 +22,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A WebSocket to the client that keeps its messages. */
+/** A fake client WebSocket that records its messages. */
 class FakeTransport implements MessageTransport {
   handler: TransportHandler | undefined
   readonly messages: string[] = []
@@ -49,7 +49,7 @@ class FakeTransport implements MessageTransport {
   resume(): void {}
 }
 
-/** A client that asked for a TCP connection. */
+/** Sets up a client that has requested a TCP connection. */
 function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | undefined)[]) {
   const [upstream = fakeUpstream()] = picks
   const port = new FakePort(...(picks.length > 0 ? picks : [upstream]))
@@ -92,7 +92,7 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
   return { port, client, upstream, exchange, transport, events }
 }
 
-test('TCP: the client is connected when an upstream has taken the stream', async () => {
+test('TCP: connects the client once an upstream accepts the stream', async () => {
   const { upstream, events, exchange, client } = asked({ early: 'first' })
   expect(upstream.stream.calls).toEqual(['open'])
   expect(events).toEqual([])
@@ -104,7 +104,7 @@ test('TCP: the client is connected when an upstream has taken the stream', async
   expect(client.keepAliveMs).toBeGreaterThan(0)
 })
 
-test('TCP: an upstream that confirms connects the client when it has', () => {
+test('TCP: waits for the confirmation if the upstream supports it', () => {
   const { upstream, events } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.opened()
   expect(events).toEqual([])
@@ -112,7 +112,7 @@ test('TCP: an upstream that confirms connects the client when it has', () => {
   expect(events).toEqual(['accept ', 'connected'])
 })
 
-test('TCP: bytes of the service connect the client as well, and are its first', () => {
+test('TCP: data from the service also connects the client and is delivered first', () => {
   const { upstream, events, transport, exchange } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.send('220 ready')
   expect(events).toEqual(['accept ', 'connected'])
@@ -123,7 +123,7 @@ test('TCP: bytes of the service connect the client as well, and are its first', 
   expect(events).toHaveLength(2)
 })
 
-test('TCP: bytes pass both ways, and the account has their numbers', async () => {
+test('TCP: forwards data in both directions and reports the byte counts', async () => {
   const { port, upstream, transport, exchange, events, client } = asked()
   upstream.stream.opened()
   transport.handler?.bytes(Buffer.from('hello'))
@@ -139,7 +139,7 @@ test('TCP: bytes pass both ways, and the account has their numbers', async () =>
   ])
 })
 
-test('TCP: the end of one direction leaves the other open', () => {
+test('TCP: a half-close leaves the other direction open', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
   upstream.stream.sendEnd()
@@ -154,7 +154,7 @@ test('TCP: the end of one direction leaves the other open', () => {
   expect(transport.closeCode).toBe(1_000)
 })
 
-test('TCP: an upstream without half-close ends both directions', () => {
+test('TCP: an upstream without half-close support closes both directions', () => {
   const { upstream, transport, events } = asked({}, fakeUpstream({ halfCloses: false }))
   upstream.stream.opened()
   expect(events).toEqual(['accept without half-close', 'connected'])
@@ -162,25 +162,25 @@ test('TCP: an upstream without half-close ends both directions', () => {
   expect(transport.closeCode).toBe(1_000)
 })
 
-test('TCP: a stream that is lost is a reset of the client', () => {
+test('TCP: a lost stream resets the client', () => {
   const { upstream, transport } = asked()
   upstream.stream.opened()
   upstream.stream.fail('reset')
   expect(transport.closeCode).toBe(4_001)
 })
 
-test('TCP: an upstream that does not reach its service gives way to another', () => {
+test('TCP: retries on another upstream if the first cannot reach its service', () => {
   const [first, second] = [fakeUpstream({ confirms: true }), fakeUpstream()]
   const { port, events } = asked({}, first, second)
   first.stream.opened()
   first.stream.fail('declined')
   expect(port.healthyOnly).toEqual([false, true])
-  // The second cannot confirm: that it takes the stream is enough.
+  // The second upstream cannot confirm, so accepting the stream is enough.
   second.stream.opened()
   expect(events).toEqual(['accept ', 'connected'])
 })
 
-test('TCP: a connection that no upstream takes is a 502', async () => {
+test('TCP: returns 502 if no upstream accepts the connection', async () => {
   const { port, client, upstream, events } = asked({}, fakeUpstream(), undefined)
   upstream.stream.fail('declined')
   await settled()
@@ -194,7 +194,7 @@ test('TCP: a connection that no upstream takes is a 502', async () => {
   ])
 })
 
-test('TCP: no connection in time is a 504; one that stands has no limit', async () => {
+test('TCP: returns 504 on a connect timeout, but an established connection never times out', async () => {
   const late = asked()
   vi.advanceTimersByTime(TIMEOUT_MS + 200)
   await settled()
@@ -206,7 +206,7 @@ test('TCP: no connection in time is a 504; one that stands has no limit', async 
   expect(connected.transport.closeCode).toBeUndefined()
 })
 
-test('TCP: a client that leaves before its connection resets the stream', async () => {
+test('TCP: resets the stream if the client disconnects before it is connected', async () => {
   const { port, client, upstream } = asked()
   client.receiveEnd()
   await settled()
@@ -214,7 +214,7 @@ test('TCP: a client that leaves before its connection resets the stream', async 
   expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
 })
 
-test('TCP: a client that left as its service was reached counts as gone', async () => {
+test('TCP: a client that disconnects just as the service connects is logged as 499', async () => {
   const { port, client, upstream, events } = asked({ isGone: true })
   upstream.stream.opened()
   expect(upstream.stream.calls).toEqual(['open', 'reset'])
@@ -224,7 +224,7 @@ test('TCP: a client that left as its service was reached counts as gone', async 
   expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
 })
 
-test('TCP: a stop breaks the connection off, and the service gets what was sent', () => {
+test('TCP: shutdown aborts the client, but the service still gets the data already sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
   exchange.disappear()
@@ -232,7 +232,7 @@ test('TCP: a stop breaks the connection off, and the service gets what was sent'
   expect(transport.closeCode).toBe(4_001)
 })
 
-test('TCP: a connection that is refused before its search is closed', async () => {
+test('TCP: a rejected connection stays rejected even if the upstream then confirms', async () => {
   const { client, exchange, upstream } = asked({}, fakeUpstream({ confirms: true }))
   exchange.reply({ status: 400, error: 'malformed', kind: 'request' })
   upstream.stream.confirmed()

@@ -16,27 +16,27 @@ import type { ClientExchange } from '../routing/client-exchange.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
 
-/** The WebSocket that a TCP client has asked for. */
+/** A TCP client's pending WebSocket upgrade. */
 interface AskedWebSocket {
-  /** Whether the client knows half-close. */
+  /** Whether the client supports half-close. */
   readonly halfCloses: boolean
-  /** Completes the handshake and calls `opened`, unless the client is gone. */
+  /** Completes the handshake and calls `opened`, unless the client has disconnected. */
   accept(early: Buffer, halfCloses: boolean, opened: (transport: MessageTransport) => void): void
-  /** The client sends too many frames that carry nothing; its connection ends. */
+  /** Called when the client sends too many frames without data. Its connection is closed. */
   readonly flooded: () => void
 }
 
 export interface ConnectionExchangeOptions {
-  /** Bytes that came right after the request, or the ClientHello. */
+  /** The bytes that followed the request, or the TLS ClientHello. */
   readonly early: Buffer
-  /** Without it, the socket carries the bytes of the service's protocol. */
+  /** If omitted, the socket carries the service's protocol directly. */
   readonly webSocket?: AskedWebSocket
-  /** Both have the connection while it is spliced. */
+  /** `counters` and `connections` both track the connection while it is spliced. */
   readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
   readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
 }
 
-/** The alert for each status; the others are internal_error (RFC 8446 §6). */
+/** Maps HTTP statuses to TLS alerts. All other statuses map to internal_error (RFC 8446 §6). */
 const ALERTS = new Map([
   [403, 49], // access_denied
   [421, 112], // unrecognized_name
@@ -44,10 +44,9 @@ const ALERTS = new Map([
 const INTERNAL_ERROR = 80
 
 /**
- * A connection whose bytes Piko does not read: TCP at a port of its own or in the messages of a
- * WebSocket, or TLS to a service that has the certificate. The client waits until an upstream has
- * reached its service, or has taken the stream if it cannot say so. Until then another upstream may
- * be tried.
+ * Proxies an opaque byte stream: TCP on a dedicated port, TCP inside a WebSocket, or TLS
+ * passthrough. The client waits until an upstream confirms that it has connected to its service, or
+ * just accepts the stream if it cannot confirm. Until then, another upstream may be tried.
  *
  *     searching ─▶ begun ─reached─▶ spliced (101 for a WebSocket)
  *       ▲    │       │
@@ -61,13 +60,13 @@ export class ConnectionExchange
   private readonly options: ConnectionExchangeOptions
   private readonly waiting: WaitingSocket
   private readonly attempts: Attempts
-  /** The client has come to a TCP port: Piko knows nothing of its protocol. */
+  /** True if the client connected to a TCP port, so its protocol is unknown. */
   private readonly isOfPort: boolean
   private upstream: Upstream | undefined
-  /** The client's side of the splice: a WebSocket, or the bare socket. */
+  /** The client's side of the splice, if it is a WebSocket rather than a raw socket. */
   private client: WebSocketStream | undefined
   private splice: Splice | undefined
-  /** Takes what the stream brings, once it is spliced. */
+  /** Handles data from the stream once it is spliced. */
   private fromTunnel: StreamHandler | undefined
   status = 0
   readonly responseFields = []
@@ -125,7 +124,7 @@ export class ConnectionExchange
     this.client?.reset()
   }
 
-  /** The client's socket is gone. */
+  /** Called when the client's socket has closed. */
   clientDone(): void {
     this.options.counters.closed(this)
     this.options.connections.remove(this)
@@ -170,7 +169,7 @@ export class ConnectionExchange
   }
 
   drain(): void {
-    // Nothing is written before the splice.
+    // Nothing is written before the splice, so there is nothing to resume.
   }
 
   silent(error: YamuxError): void {
@@ -185,7 +184,7 @@ export class ConnectionExchange
     return this.options.webSocket === undefined
   }
 
-  /** Joins the client with the stream, which first gets what the client has sent. */
+  /** Splices the client to the stream, first forwarding any bytes the client has already sent. */
   private connect(): void {
     const { socket } = this
     const { webSocket } = this.options
@@ -206,7 +205,7 @@ export class ConnectionExchange
       this.client = new WebSocketStream(transport, { halfCloses, flooded: webSocket.flooded })
       this.fromTunnel = spliceStreams(this.client, stream).fromB
     })
-    // The client left a moment ago, and its socket is about to say so.
+    // The client has just disconnected, and its socket has not reported it yet.
     if (this.client === undefined) stream.reset()
   }
 

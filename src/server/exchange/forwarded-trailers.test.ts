@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { forwardedTrailers } from './forwarded-trailers.ts'
 
-test('forwardedTrailers: only fields that a trailer may have are kept', () => {
+test('filterTrailers: keeps only headers that are allowed as trailers', () => {
   const names = ['Host', 'Trailer', 'x-piko-forward', 'Transfer-Encoding', 'X-Real-IP', 'X_Host']
   const refused = [
     ...names,

@@ -3,7 +3,10 @@ import { mayTrail } from '../../http1/body/trailers.ts'
 import { isOfForwardServer } from '../access/caller-fields.ts'
 import { fieldKind } from '../edge/identity-fields.ts'
 
-/** A client's trailers without fields that are only allowed in a head, or that say who it is. */
+/**
+ * Filters a client's trailers, removing identity headers and those that are not allowed as
+ * trailers.
+ */
 export function forwardedTrailers(trailers: Readonly<Fields>): Fields {
   const kept: Fields = []
   for (let i = 0; i < trailers.length; i += 2) {

@@ -26,7 +26,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A client that sent `request`, and the exchange that carries it to the upstreams. */
+/** Sets up a client that has sent `request`, and the exchange that proxies it. */
 async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]) {
   const [upstream = fakeUpstream()] = picks
   const port = new FakePort(...(picks.length > 0 ? picks : [upstream]))
@@ -69,7 +69,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
     slowBodies,
     exceeded,
     exchange: exchanges[0] as HttpExchange,
-    /** The upstream sends something, and it is passed on. */
+    /** Sends data from the upstream and waits until it is forwarded. */
     send: async (text: string) => {
       upstream.stream.send(text)
       await settled()
@@ -82,7 +82,7 @@ const POST = 'POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 10\r\n\r\n'
 const CHUNKED = 'POST / HTTP/1.1\r\nHost: e\r\nTransfer-Encoding: chunked\r\n\r\n'
 
 describe('response', () => {
-  test('HttpExchange: a response goes to the client, and the next request may begin', async () => {
+  test('HttpExchange: forwards the response to the client and completes the exchange', async () => {
     const { port, client, upstream, send } = await exchanged(GET)
     expect(upstream.stream.written).toBe(HEAD)
     await send(`${OK}Content-Length: 2\r\nA: b\r\n\r\nhi`)
@@ -94,20 +94,20 @@ describe('response', () => {
     ])
   })
 
-  test('HttpExchange: a head whose body takes long leaves without it', async () => {
+  test('HttpExchange: sends the head without waiting for a slow body', async () => {
     const { client, send } = await exchanged(GET)
     await send(`${OK}Content-Length: 2\r\n\r\n`)
     expect(client.sent).toContain('200 OK')
     expect(client.sent).toMatch(/\r\n\r\n$/)
   })
 
-  test('HttpExchange: a response in bytes of one leaves whole', async () => {
+  test('HttpExchange: forwards a response that arrives one byte at a time', async () => {
     const { client, send } = await exchanged(GET)
     for (const byte of `${OK}Content-Length: 4\r\n\r\nbody`) await send(byte)
     expect(client.sent).toMatch(/\r\n\r\nbody$/)
   })
 
-  test('HttpExchange: trailers behind a chunked body reach the client', async () => {
+  test('HttpExchange: forwards trailers after a chunked body', async () => {
     const { client, send } = await exchanged(GET)
     await send(`${OK}Transfer-Encoding: chunked\r\nTrailer: sum\r\n\r\n2\r\nhi\r\n`)
     await send('0\r\nsum: 7\r\n\r\n')
@@ -115,13 +115,13 @@ describe('response', () => {
     expect(client.sent).toMatch(/0\r\nsum: 7\r\n\r\n$/)
   })
 
-  test('HttpExchange: the announcement of trailers that cannot be sent is dropped', async () => {
+  test('HttpExchange: drops the Trailer header if trailers cannot be sent', async () => {
     const { client, send } = await exchanged(GET)
     await send(`${OK}Trailer: sum\r\nContent-Length: 2\r\n\r\nhi`)
     expect(client.sent).not.toContain('Trailer')
   })
 
-  test('HttpExchange: the response to HEAD has no body, whatever its length says', async () => {
+  test('HttpExchange: a response to HEAD has no body, regardless of Content-Length', async () => {
     const { port, client, upstream, send } = await exchanged('HEAD / HTTP/1.1\r\nHost: e\r\n\r\n')
     await send(`${OK}Content-Length: 1000\r\n\r\n`)
     expect(client.sent).toContain('Content-Length: 1000')
@@ -129,14 +129,14 @@ describe('response', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, responseBytes: 0, reason: undefined }])
   })
 
-  test('HttpExchange: a 304 has no body, whatever its length says', async () => {
+  test('HttpExchange: a 304 has no body, regardless of Content-Length', async () => {
     const { port, client, send } = await exchanged(GET)
     await send('HTTP/1.1 304 Not Modified\r\nContent-Length: 1000\r\n\r\n')
     expect(client.sent).toContain('304 Not Modified')
     expect(port.outcomes).toMatchObject([{ status: 304, responseBytes: 0, reason: undefined }])
   })
 
-  test('HttpExchange: bytes behind the response reset the stream, not the response', async () => {
+  test('HttpExchange: extra bytes after the response reset the stream but leave the response intact', async () => {
     const { client, upstream, send, port } = await exchanged(GET)
     await send(`${OK}Content-Length: 2\r\n\r\nhiHTTP/1.1 200 OK\r\n\r\n`)
     expect(client.sent).toMatch(/\r\n\r\nhi$/)
@@ -144,7 +144,7 @@ describe('response', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, reason: undefined }])
   })
 
-  test('HttpExchange: large pieces are passed on as they come', async () => {
+  test('HttpExchange: streams large chunks as they arrive', async () => {
     const { client, send } = await exchanged(GET)
     const large = 'x'.repeat(5_000)
     await send(`${OK}Content-Length: 10000\r\n\r\n${large}`)
@@ -155,7 +155,7 @@ describe('response', () => {
 })
 
 describe('informational responses', () => {
-  test('HttpExchange: a 103 is passed on, and begins no response', async () => {
+  test('HttpExchange: forwards a 103 without treating it as the final response', async () => {
     const { client, upstream, send, port } = await exchanged(GET)
     await send('HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n')
     expect(client.sent).toBe('HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n')
@@ -165,13 +165,13 @@ describe('informational responses', () => {
     expect(port.outcomes).toMatchObject([{ status: 502 }])
   })
 
-  test('HttpExchange: HTTP/1.0 knows no informational response', async () => {
+  test('HttpExchange: does not send 1xx responses to HTTP/1.0 clients', async () => {
     const { client, send } = await exchanged('GET / HTTP/1.0\r\nHost: e\r\n\r\n')
     await send('HTTP/1.1 103 Early Hints\r\n\r\n')
     expect(client.sent).toBe('')
   })
 
-  test('HttpExchange: the 100 of the upstream is the client’s', async () => {
+  test("HttpExchange: forwards the upstream's 100 Continue to the client", async () => {
     const expecting = POST.replace('\r\n\r\n', '\r\nExpect: 100-continue\r\n\r\n')
     const { client, upstream, send } = await exchanged(expecting)
     expect(client.sent).toBe('')
@@ -184,7 +184,7 @@ describe('informational responses', () => {
     expect(client.sent).toContain('Connection: keep-alive')
   })
 
-  test('HttpExchange: a response in the place of the 100 closes the connection', async () => {
+  test('HttpExchange: a final response instead of 100 Continue closes the connection', async () => {
     const expecting = POST.replace('\r\n\r\n', '\r\nExpect: 100-continue\r\n\r\n')
     const { client, send } = await exchanged(expecting)
     await send('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n')
@@ -192,7 +192,7 @@ describe('informational responses', () => {
   })
 })
 
-describe('responses that break off', () => {
+describe('truncated responses', () => {
   test('HttpExchange: a truncated response never ends cleanly', async () => {
     const framings = ['Content-Length: 10\r\n', 'Transfer-Encoding: chunked\r\n']
     for (const framing of framings) {
@@ -212,14 +212,14 @@ describe('responses that break off', () => {
     }
   })
 
-  test('HttpExchange: HTTP/1.0 cannot take a truncated response for a whole one', async () => {
+  test('HttpExchange: an HTTP/1.0 client cannot mistake a truncated response for a complete one', async () => {
     const { client, upstream, send } = await exchanged('GET / HTTP/1.0\r\nHost: e\r\n\r\n')
     await send(`${OK}Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n`)
     upstream.stream.fail('reset')
     expect(client.isReset).toBe(true)
   })
 
-  test('HttpExchange: a body until its end is whole with the end of the stream', async () => {
+  test('HttpExchange: a close-delimited body is complete when the stream ends', async () => {
     const { client, upstream, send, port } = await exchanged(GET)
     await send(`${OK}\r\nhello`)
     upstream.stream.sendEnd()
@@ -228,7 +228,7 @@ describe('responses that break off', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, reason: undefined }])
   })
 
-  test('HttpExchange: bytes that are no HTTP are a 502, and reset the stream', async () => {
+  test('HttpExchange: a non-HTTP response yields a 502 and resets the stream', async () => {
     const { client, upstream, send, port } = await exchanged(GET)
     await send('SSH-2.0-server\r\n\r\n')
     expect(client.sent).toContain('HTTP/1.1 502')
@@ -242,14 +242,14 @@ describe('responses that break off', () => {
     ])
   })
 
-  test('HttpExchange: a stream that ends before a response is a 502', async () => {
+  test('HttpExchange: returns 502 if the stream ends before a response', async () => {
     const { client, upstream } = await exchanged(GET)
     upstream.stream.sendEnd()
     await settled()
     expect(client.sent).toContain('HTTP/1.1 502')
   })
 
-  test('HttpExchange: a malformed chunk in a response breaks it off', async () => {
+  test('HttpExchange: a malformed chunk aborts the response', async () => {
     const { client, send, port } = await exchanged(GET)
     await send(`${OK}Transfer-Encoding: chunked\r\n\r\n2\r\nhi\r\nzz\r\n`)
     expect(client.destroyed).toBe(true)
@@ -262,8 +262,8 @@ describe('responses that break off', () => {
   })
 })
 
-describe('time', () => {
-  test('HttpExchange: no response in time is a 504', async () => {
+describe('timeouts', () => {
+  test('HttpExchange: returns 504 if the response times out', async () => {
     const { client, upstream } = await exchanged(GET)
     vi.advanceTimersByTime(TIMEOUT_MS + 200)
     await settled()
@@ -272,7 +272,7 @@ describe('time', () => {
     expect(upstream.stream.calls).toEqual(['reset'])
   })
 
-  test('HttpExchange: the time runs until a head is whole', async () => {
+  test('HttpExchange: the timeout runs until the response head is complete', async () => {
     const { client, send } = await exchanged(GET)
     await send('HTTP/1.1 200 OK\r\nA: ')
     vi.advanceTimersByTime(TIMEOUT_MS + 200)
@@ -280,7 +280,7 @@ describe('time', () => {
     expect(client.sent).toContain('HTTP/1.1 504')
   })
 
-  test('HttpExchange: a response that has begun has no limit', async () => {
+  test('HttpExchange: the timeout no longer applies once the response has started', async () => {
     const { client, send } = await exchanged(GET)
     await send(`${OK}Content-Length: 4\r\n\r\nbo`)
     vi.advanceTimersByTime(10 * TIMEOUT_MS)
@@ -288,7 +288,7 @@ describe('time', () => {
     expect(client.sent).toMatch(/body$/)
   })
 
-  test('HttpExchange: a client that pauses in its body is to blame, not the upstream', async () => {
+  test('HttpExchange: a stalled request body is a client timeout, not an upstream timeout', async () => {
     const { client, exceeded } = await exchanged(`${POST}01`)
     vi.advanceTimersByTime(TIMEOUT_MS + 200)
     await settled()
@@ -296,7 +296,7 @@ describe('time', () => {
     expect(client.sent).toContain('HTTP/1.1 408')
   })
 
-  test('HttpExchange: each piece of a body gives the upstream its time anew', async () => {
+  test('HttpExchange: each request body chunk restarts the upstream timeout', async () => {
     const { client } = await exchanged(POST)
     for (let i = 0; i < 9; i++) {
       vi.advanceTimersByTime(TIMEOUT_MS - 200)
@@ -306,7 +306,7 @@ describe('time', () => {
     expect(client.sent).toBe('')
   })
 
-  test('HttpExchange: a body that waits for its upstream is never too slow', async () => {
+  test('HttpExchange: a body under upstream backpressure never counts as too slow', async () => {
     const { client, upstream, slowBodies, exceeded } = await exchanged(POST)
     upstream.stream.hasRoom = false
     client.receive('01')
@@ -319,8 +319,8 @@ describe('time', () => {
   })
 })
 
-describe('clients that leave', () => {
-  test('HttpExchange: before the head the stream is reset and the request is a 499', async () => {
+describe('client disconnects', () => {
+  test('HttpExchange: a disconnect before the response head resets the stream and logs 499', async () => {
     const { port, client, upstream } = await exchanged(GET)
     client.destroy()
     await settled()
@@ -328,7 +328,7 @@ describe('clients that leave', () => {
     expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
   })
 
-  test('HttpExchange: behind the head, the stream is reset and the status stays', async () => {
+  test('HttpExchange: a disconnect after the response head resets the stream and keeps the status', async () => {
     const { port, client, upstream, send } = await exchanged(GET)
     await send(`${OK}Content-Length: 4\r\n\r\nbo`)
     client.destroy()
@@ -337,7 +337,7 @@ describe('clients that leave', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, reason: 'client closed' }])
   })
 
-  test('HttpExchange: bytes that come behind the client’s end are dropped', async () => {
+  test('HttpExchange: drops data that arrives after the client has disconnected', async () => {
     const { client, exchange, upstream } = await exchanged(GET)
     client.destroy()
     await settled()
@@ -347,7 +347,7 @@ describe('clients that leave', () => {
   })
 })
 
-test('HttpExchange: a slow reader returns no credit until its socket took the bytes', async () => {
+test("HttpExchange: withholds flow control credit until a slow client's socket accepts the data", async () => {
   const { client, upstream, send } = await exchanged(GET)
   client.stopReading()
   const head = `${OK}Content-Length: 200000\r\n\r\n`
@@ -361,7 +361,7 @@ test('HttpExchange: a slow reader returns no credit until its socket took the by
 })
 
 describe('upload', () => {
-  test('HttpExchange: a body goes up as the client frames it', async () => {
+  test("HttpExchange: uploads the body with the client's framing", async () => {
     const length = await exchanged(`${POST}01234`)
     length.client.receive('56789')
     await settled()
@@ -370,7 +370,7 @@ describe('upload', () => {
     expect(chunked.upstream.stream.written).toBe(`${HEAD}3\r\nabc\r\n0\r\nsum: 7\r\n\r\n`)
   })
 
-  test('HttpExchange: a body waits while the stream is full', async () => {
+  test('HttpExchange: pauses the body while the stream applies backpressure', async () => {
     const { client, upstream } = await exchanged(POST)
     upstream.stream.hasRoom = false
     client.receive('01')
@@ -383,13 +383,13 @@ describe('upload', () => {
     expect(upstream.stream.written).toBe(`${HEAD}0123`)
   })
 
-  test('HttpExchange: a response before the end of the body resets the stream', async () => {
+  test('HttpExchange: a response that completes before the upload resets the stream', async () => {
     const { client, upstream, send, port } = await exchanged(`${POST}01`)
     await send('HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\n\r\n')
     expect(client.sent).toContain('HTTP/1.1 413')
     expect(upstream.stream.calls).toEqual(['reset'])
     expect(port.outcomes).toMatchObject([{ status: 413, requestBytes: 2, reason: undefined }])
-    // The rest is read and dropped for a while.
+    // The rest of the body is read and discarded for a while.
     client.receive('2')
     await settled()
     expect(client.destroyed).toBe(false)
@@ -397,7 +397,7 @@ describe('upload', () => {
     expect(client.destroyed).toBe(true)
   })
 
-  test('HttpExchange: a body that is not whole when the response is gets to its end', async () => {
+  test('HttpExchange: reads the rest of the request body after an early response', async () => {
     const { client, send } = await exchanged(`${POST}01`)
     await send('HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\n\r\n')
     client.receive('23456789')
@@ -406,7 +406,7 @@ describe('upload', () => {
     expect(client.destroyed).toBe(false)
   })
 
-  test('HttpExchange: a body that was kept goes to the next upstream from its start', async () => {
+  test('HttpExchange: replays a buffered body to the next upstream from the start', async () => {
     const [first, second] = [fakeUpstream(), fakeUpstream()]
     const { client, port } = await exchanged(`${POST}0123`, first, second)
     expect(first.stream.written).toBe(`${HEAD}0123`)
@@ -419,7 +419,7 @@ describe('upload', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, attempts: 2, requestBytes: 10 }])
   })
 
-  test('HttpExchange: nothing of a body is read while no upstream has the request', async () => {
+  test('HttpExchange: does not read the body while no upstream has the request', async () => {
     const [first, second] = [fakeUpstream(), fakeUpstream()]
     const { client, port } = await exchanged(`${POST}0123`, first, undefined)
     first.stream.fail('refused')
@@ -431,7 +431,7 @@ describe('upload', () => {
     expect(second.stream.written).toBe(`${HEAD}0123456789`)
   })
 
-  test('HttpExchange: a body that is too large to keep is not sent again', async () => {
+  test('HttpExchange: does not retry a body that is too large to buffer', async () => {
     const [first, second] = [fakeUpstream(), fakeUpstream()]
     const head = POST.replace('10\r\n', '100000\r\n')
     const { client, port } = await exchanged(head, first, second)
@@ -445,7 +445,7 @@ describe('upload', () => {
     ])
   })
 
-  test('HttpExchange: a malformed rest of the request ends it', async () => {
+  test('HttpExchange: a malformed request body aborts the request', async () => {
     const { client, upstream, exchange } = await exchanged(`${CHUNKED}3\r\nabc\r\n`)
     exchange.reply({ status: 400, error: 'malformed chunk', kind: 'request' })
     await settled()

@@ -18,24 +18,24 @@ import { ClientResponse, type ClientResponseHandler } from './client-response.ts
 import { Upload, type UploadFraming } from './upload.ts'
 
 export interface HttpExchangeOptions {
-  /** The stream of an HTTP/2 client is to carry another protocol (RFC 8441). */
+  /** True if an HTTP/2 client asks to switch its stream to another protocol (RFC 8441). */
   readonly isUpgrade: boolean
   readonly headBytesMax: number
   readonly slowBodies: SlowBodies
   readonly budget: Pick<BufferBudget, 'keep'>
-  /** The budget has ended a whole response that this client had not taken. */
+  /** Called when the buffer budget evicts a complete response that this client has not read. */
   readonly evicted: (client: string) => void
 }
 
 /**
- * A request and its response:
+ * Proxies one HTTP request and its response:
  *
  *     request  ───▶ Upload ──────────────────────────▶ stream ──▶ upstream
  *     response ◀─── ClientResponse ◀─ ResponseReader ◀─┘
  *
- * Its states are those of Attempts. Credit for the response's bytes goes back when the client's
- * socket has taken them. When one side fails, the other one is told: a client that left resets the
- * stream, and a response that broke off ends in a broken connection, never in a clean end.
+ * Attempts holds the state. Flow control credit for response data is returned once the client's
+ * socket has accepted it. Failures propagate in both directions: a client disconnect resets the
+ * stream, and a truncated response aborts the client connection instead of ending cleanly.
  */
 export class HttpExchange implements ClientExchange, ClientResponseHandler, IncomingBody, InFlight {
   private readonly body: RequestBody
@@ -45,12 +45,15 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   private readonly reader: ResponseReader
   private readonly attempts: Attempts
   private readonly observer: BodyObserver | undefined
-  /** Whether trailers may follow a body with a length, in both directions. */
+  /** Whether trailers may follow a fixed-length body, in either direction. */
   private readonly hasLateTrailers: boolean
   private upload: Upload | undefined
-  /** Bytes of the response whose credit the upstream waits for. */
+  /** Response bytes for which flow control credit has not been returned to the upstream yet. */
   private owedBytes = 0
-  /** Set while the end of a whole response waits for the client. */
+  /**
+   * Releases the budget reservation. Set while the tail of a complete response is buffered for the
+   * client.
+   */
   private releaseRest: (() => void) | undefined
 
   constructor(
@@ -64,7 +67,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     const { isUpgrade } = options
     this.framing = request.body
     this.hasLateTrailers = request.protocol === 'HTTP/2.0' && !isUpgrade
-    // After an upgrade the bodies are another protocol.
+    // After an upgrade, the bodies carry another protocol and are not observed.
     this.observer = isUpgrade ? undefined : shared.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
     this.reader = new ResponseReader(this.response, {
@@ -93,7 +96,10 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     return this.response.byteCount
   }
 
-  /** Only before the response: then the body may come as slowly as both sides like. */
+  /**
+   * True while we wait for more of the request body. False once the response has started, since a
+   * streaming call may then pause at will.
+   */
   get awaitsClient(): boolean {
     return this.attempts.isUnanswered && this.upload?.done === false && !this.body.isPaused
   }
@@ -107,8 +113,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   /**
-   * A whole request that an upstream has may still get its response, since the service acts on it
-   * in any case. If that response is a stream, a later call ends it.
+   * Aborts the exchange. A request that the upstream has fully received may still get its response,
+   * since the service will act on it anyway. If that response is streamed, a later call aborts it.
    */
   cut(why: LocalReply): boolean {
     if (this.attempts.isOver) return false
@@ -195,7 +201,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.attempts.failed(error)
   }
 
-  // Called by the response.
+  // Called by ClientResponse.
 
   failed(reply: LocalReply): void {
     this.reply(reply)
@@ -204,7 +210,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   responding(head: ResponseHead): Fields {
     const { attempts, reader } = this
     const fields = attempts.responding(head)
-    // A service that does not switch would read the other protocol as its next request.
+    // Start the upload only after the upgrade. A service that declined would parse the data as its
+    // next request.
     if (reader.upgraded) this.startUpload(attempts.stream as Stream, 'until-end')
     return fields
   }
@@ -222,18 +229,17 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     if (this.isUploaded) {
       attempts.stream?.end()
     } else {
-      // The whole response came before the whole request: the rest has no reader.
+      // The response completed before the request did, so nothing will read the rest of the body.
       attempts.stream?.reset()
       this.discardUpload()
     }
   }
 
-  /** The client's body came too slowly. */
   tooSlow(): void {
     this.reply(ERROR_REPLIES.requestTimeout)
   }
 
-  /** The response is over, or its connection. */
+  /** Called when the response has been sent or the client connection has closed. */
   clientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
     this.forgetRest()
@@ -241,7 +247,10 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     if (this.upload !== undefined) this.options.slowBodies.forget(this)
   }
 
-  /** The stream closes now, and no longer counts the bytes that the client has yet to take. */
+  /**
+   * Charges the unsent response bytes to the buffer budget, because the stream is about to close
+   * and stop accounting for them.
+   */
   private keepRest(): void {
     const { owedBytes: heldBytes, attempts, options } = this
     const client = attempts.stream?.client ?? ''
@@ -266,7 +275,10 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     return this.upload?.done ?? !this.options.isUpgrade
   }
 
-  /** The client has its response, and may still be sending its body. */
+  /**
+   * Discards the rest of the request body, which the client may still be sending after its
+   * response.
+   */
   private discardUpload(): void {
     const { body } = this
     if (!this.isUploaded || !body.isComplete) body.discard()

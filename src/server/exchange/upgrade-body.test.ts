@@ -9,7 +9,7 @@ const HEAD = 'POST / HTTP/1.1\r\nHost: e\r\nConnection: upgrade\r\nUpgrade: x\r\
 test.each([
   ['at once', (action: () => void) => action()],
   ['later', queueMicrotask],
-])('UpgradeBody: a large body that has arrived whole is read again, %s', async (_name, run) => {
+])('UpgradeBody: an oversized body that has fully arrived can be read again (%s)', async (_name, run) => {
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   const read = vi.fn<() => void>()

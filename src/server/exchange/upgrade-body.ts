@@ -7,31 +7,31 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import { forwardedTrailers } from './forwarded-trailers.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 
-/** A request for another protocol with a larger body is treated as an ordinary request. */
+/** An upgrade request with a larger body is handled as an ordinary request. */
 const BODY_BYTES_MAX = 64 * 1024
 
 export interface UpgradeBodyOptions {
   readonly framing: EdgeRequest['body']
-  /** How long the client may pause; 0 is no limit. */
+  /** The maximum pause within the body. 0 disables the timeout. */
   readonly timeoutMs: number
-  /** Called with the whole body, framed as the head says. */
+  /** Called with the complete body, framed as declared in the head. */
   readonly read: (body: Uint8Array) => void
-  /** Called when the body is too large. It can be read again from its start. */
+  /** Called when the body is too large. The body can then be read again from the start. */
   readonly tooLarge: () => void
   readonly refused: (reply: LocalReply) => void
 }
 
 /**
- * Whether a request for another protocol is treated as an ordinary request because of its body: the
- * TCP route takes no body, and a client that waits for a 100 would never send the body.
+ * Whether an upgrade request must be handled as an ordinary request because of its body. The TCP
+ * route accepts no body, and a client that expects 100 Continue would never send it.
  */
 export function isPlainWithBody({ body, isTcp }: EdgeRequest, { expectation }: Http1Request) {
   return body !== 'none' && (isTcp || expectation !== 'none')
 }
 
 /**
- * Reads the whole body of a request for another protocol, so that it can be sent again when an
- * upstream fails, and the bytes after it are known.
+ * Buffers the whole body of an upgrade request, so that it can be replayed if an upstream fails and
+ * separated from the bytes that follow it.
  */
 export class UpgradeBody implements InFlight, BodyHandler {
   private readonly request: Http1Request
@@ -75,7 +75,7 @@ export class UpgradeBody implements InFlight, BodyHandler {
     const framed = isChunked
       ? [...this.pieces.flatMap(encodeChunk), encodeLastChunk(forwardedTrailers(trailers))]
       : this.pieces
-    // After this read, when the bytes after the request are known.
+    // Wait until the current read is processed, so that the bytes after the request are known.
     process.nextTick(() => {
       if (!this.isOver) this.options.read(Buffer.concat(framed))
     })

@@ -23,7 +23,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A client that asked for another protocol. */
+/** Sets up a client that has requested an upgrade. */
 function asked(
   { body = '', early = '', mayKeep = true } = {},
   ...picks: (FakeUpstream | undefined)[]
@@ -71,7 +71,7 @@ function asked(
     exchange,
     kept,
     connections,
-    /** The upstream sends something, and it is passed on. */
+    /** Sends data from the upstream and waits until it is forwarded. */
     send: async (text: string) => {
       upstream.stream.send(text)
       await settled()
@@ -79,7 +79,7 @@ function asked(
   }
 }
 
-test('UpgradeExchange: behind a 101 the bytes of both sides pass as they are', async () => {
+test('UpgradeExchange: forwards data unchanged in both directions after a 101', async () => {
   const { port, client, upstream, send } = asked()
   expect(upstream.stream.written).toBe(HEAD)
   await send(SWITCH)
@@ -100,14 +100,14 @@ test('UpgradeExchange: behind a 101 the bytes of both sides pass as they are', a
   expect(port.outcomes).toMatchObject([{ reason: undefined }])
 })
 
-test('UpgradeExchange: a shutdown ends the connection of a client that has gone', async () => {
+test('UpgradeExchange: shutdown closes the connection of a client that has disconnected', async () => {
   const { client, upstream, connections, send } = asked()
   await send(SWITCH)
   expect([client.keepAliveMs, connections.size]).toEqual([15_000, 1])
   connections.start()
   await vi.advanceTimersByTimeAsync(5_000)
   expect(client.destroyed).toBe(false)
-  // The service never says anything more.
+  // The service never sends anything more.
   client.receiveEnd()
   await settled()
   await vi.advanceTimersByTimeAsync(2_000)
@@ -116,20 +116,20 @@ test('UpgradeExchange: a shutdown ends the connection of a client that has gone'
   connections.stop()
 })
 
-test('UpgradeExchange: a 101 without a protocol grants the requested one', async () => {
+test('UpgradeExchange: a 101 without an Upgrade header switches to the requested protocol', async () => {
   const { client, send } = asked()
   await send('HTTP/1.1 101 Switching Protocols\r\n\r\n')
   expect(client.sent).toContain('Upgrade: chat\r\n')
 })
 
-test('UpgradeExchange: bytes with the 101 reach the client, and return credit', async () => {
+test('UpgradeExchange: forwards data that arrives with the 101 and returns flow control credit', async () => {
   const { client, upstream, send } = asked()
   await send(`${SWITCH}hello`)
   expect(client.sent).toMatch(/\r\n\r\nhello$/)
   expect(upstream.stream.consumedBytes).toBe(SWITCH.length + 5)
 })
 
-test('UpgradeExchange: bytes of the client wait for the 101', async () => {
+test('UpgradeExchange: buffers client data until the 101', async () => {
   const { client, upstream, send } = asked({ early: 'a' })
   client.receive('b')
   await settled()
@@ -140,7 +140,7 @@ test('UpgradeExchange: bytes of the client wait for the 101', async () => {
   expect(upstream.stream.written).toBe(`${HEAD}abc`)
 })
 
-test('UpgradeExchange: a client that sends a lot before the 101 is held up', async () => {
+test('UpgradeExchange: pauses a client that sends too much before the 101', async () => {
   const { client, send, upstream } = asked()
   client.receive('x'.repeat(65 * 1024))
   await settled()
@@ -150,7 +150,7 @@ test('UpgradeExchange: a client that sends a lot before the 101 is held up', asy
   expect(upstream.stream.written).toHaveLength(HEAD.length + 65 * 1024)
 })
 
-test('UpgradeExchange: a switched connection has no deadline', async () => {
+test('UpgradeExchange: an upgraded connection has no deadline', async () => {
   const { port, client, send } = asked()
   await send(SWITCH)
   vi.advanceTimersByTime(10 * TIMEOUT_MS)
@@ -159,7 +159,7 @@ test('UpgradeExchange: a switched connection has no deadline', async () => {
   expect(port.waiting.size).toBe(0)
 })
 
-test('UpgradeExchange: a body goes up behind the head, and again to the next upstream', () => {
+test('UpgradeExchange: sends the body after the head, and replays it to the next upstream', () => {
   const [first, second] = [fakeUpstream(), fakeUpstream()]
   asked({ body: 'body' }, first, second)
   expect(first.stream.written).toBe(`${HEAD}body`)
@@ -167,7 +167,7 @@ test('UpgradeExchange: a body goes up behind the head, and again to the next ups
   expect(second.stream.written).toBe(`${HEAD}body`)
 })
 
-test('UpgradeExchange: after another response the next request is served', async () => {
+test('UpgradeExchange: serves the next request after a declined upgrade', async () => {
   const { port, client, upstream, kept, send } = asked()
   await send('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi')
   expect(client.sent).toBe(
@@ -182,13 +182,13 @@ test('UpgradeExchange: after another response the next request is served', async
   expect(port.outcomes).toHaveLength(1)
 })
 
-test('UpgradeExchange: chunked responses stay chunked, with their trailers', async () => {
+test('UpgradeExchange: preserves chunked encoding and trailers', async () => {
   const { client, send } = asked()
   await send('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\nsum: 7\r\n\r\n')
   expect(client.sent).toContain('Transfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\nsum: 7\r\n\r\n')
 })
 
-test('UpgradeExchange: a connection that may not be kept closes behind the response', async () => {
+test('UpgradeExchange: closes after the response if keep-alive is not allowed', async () => {
   const response = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi'
   const cases = [{ mayKeep: false }, { early: 'of the new protocol' }]
   for (const options of cases) {
@@ -200,7 +200,7 @@ test('UpgradeExchange: a connection that may not be kept closes behind the respo
   }
 })
 
-test('UpgradeExchange: a body until its end closes the client’s connection, too', async () => {
+test('UpgradeExchange: a close-delimited body also closes the client connection', async () => {
   const { client, upstream, send } = asked()
   await send('HTTP/1.1 200 OK\r\n\r\nhello')
   expect(client.sent).toContain('Connection: close')
@@ -209,13 +209,13 @@ test('UpgradeExchange: a body until its end closes the client’s connection, to
   expect(client.hasEnded).toBe(true)
 })
 
-test('UpgradeExchange: informational responses pass, and begin no response', async () => {
+test('UpgradeExchange: forwards 1xx responses without treating them as final', async () => {
   const [first, second] = [fakeUpstream(), fakeUpstream()]
   const { client, port } = asked({}, first, second)
   first.stream.send('HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n')
   await settled()
   expect(client.sent).toBe('HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n')
-  // The upstream has spoken: no other one gets the request.
+  // The upstream has sent response bytes, so the request is not retried.
   first.stream.fail('refused')
   await settled()
   expect(second.streams).toEqual([])
@@ -224,7 +224,7 @@ test('UpgradeExchange: informational responses pass, and begin no response', asy
   expect(port.outcomes).toEqual([])
 })
 
-test('UpgradeExchange: no response in time is a 504, and the connection closes', async () => {
+test('UpgradeExchange: returns 504 and closes the connection on a timeout', async () => {
   const { port, client, upstream } = asked()
   vi.advanceTimersByTime(TIMEOUT_MS + 200)
   await settled()
@@ -238,14 +238,14 @@ test('UpgradeExchange: no response in time is a 504, and the connection closes',
   ])
 })
 
-test('UpgradeExchange: no upstream is a 502', async () => {
+test('UpgradeExchange: returns 502 if there is no upstream', async () => {
   const { client } = asked({}, undefined)
   await settled()
   expect(client.sent).toContain('HTTP/1.1 502')
   expect(client.sent).toContain('no available upstreams')
 })
 
-test('UpgradeExchange: bytes that are no HTTP, or end too early, are a 502', async () => {
+test('UpgradeExchange: returns 502 for a non-HTTP or incomplete response', async () => {
   const garbage = asked()
   await garbage.send('SSH-2.0-server\r\n\r\n')
   expect(garbage.client.sent).toContain('HTTP/1.1 502')
@@ -267,7 +267,7 @@ test('UpgradeExchange: a truncated response never ends cleanly', async () => {
   ])
 })
 
-test('UpgradeExchange: a slow reader returns credit with the bytes it took', async () => {
+test('UpgradeExchange: returns flow control credit only as a slow client reads', async () => {
   const { client, upstream, send } = asked()
   client.stopReading()
   const head = 'HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n'
@@ -278,7 +278,7 @@ test('UpgradeExchange: a slow reader returns credit with the bytes it took', asy
   expect(upstream.stream.consumedBytes).toBe(head.length + 50_000)
 })
 
-test('UpgradeExchange: an end of the client before the 101 is a 499', async () => {
+test('UpgradeExchange: logs 499 if the client closes before the 101', async () => {
   const leaves = [
     (client: FakeSocket) => client.destroy(),
     (client: FakeSocket) => client.receiveEnd(),
@@ -292,7 +292,7 @@ test('UpgradeExchange: an end of the client before the 101 is a 499', async () =
   }
 })
 
-test('UpgradeExchange: a client that leaves during a response keeps its status', async () => {
+test('UpgradeExchange: keeps the status if the client disconnects during the response', async () => {
   const { port, client, upstream, send } = asked()
   await send('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhi')
   client.destroy(new Error('ECONNRESET'))
@@ -301,7 +301,7 @@ test('UpgradeExchange: a client that leaves during a response keeps its status',
   expect(port.outcomes).toMatchObject([{ status: 200, reason: 'client closed' }])
 })
 
-test('UpgradeExchange: a request that was refused is over', async () => {
+test('UpgradeExchange: ignores the upstream response after the request was rejected', async () => {
   const { client, exchange, upstream } = asked()
   exchange.reply({ status: 400, error: 'malformed', kind: 'request' })
   exchange.data(Buffer.from(SWITCH))
@@ -312,7 +312,7 @@ test('UpgradeExchange: a request that was refused is over', async () => {
   expect(upstream.stream.consumedBytes).toBe(0)
 })
 
-test('UpgradeExchange: the next request waits until a declining response was sent', async () => {
+test('UpgradeExchange: the next request waits until the non-101 response is flushed', async () => {
   const { client, kept, send } = asked()
   client.stopReading()
   await send('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nno')

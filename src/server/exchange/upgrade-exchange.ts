@@ -21,20 +21,23 @@ import { malformedResponse, reportedFailure, TRUNCATED_RESPONSE } from '../routi
 import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
 
 export interface UpgradeExchangeOptions {
-  /** The body of the request, framed as its head says; empty without one. */
+  /** The request body, framed as declared in the head. Empty if there is none. */
   readonly body: Uint8Array
   /** Bytes that the client sent right after its request. */
   readonly early: Buffer
-  /** The service has begun a response other than 101. */
+  /** Called when the service starts a response other than 101. */
   readonly declined: () => void
-  /** Whether the client's connection may serve another request if this one is not granted. */
+  /** Whether the client connection may be kept alive if the upgrade is declined. */
   readonly mayKeep: () => boolean
-  /** It may: `early` are the bytes that came of the next one. Called once. */
+  /**
+   * Called once if the connection is kept alive. `earlyData` holds the first bytes of the next
+   * request.
+   */
   readonly kept: (early: Buffer) => void
-  /** The protocol that the client asked for. */
+  /** The protocol that the client requested. */
   readonly upgrade: string
   readonly headBytesMax: number
-  /** Gets the connection while it speaks another protocol. */
+  /** Tracks the connection after it has been upgraded. */
   readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
 }
 
@@ -46,9 +49,9 @@ type State =
   | { readonly kind: 'closing' }
 
 /**
- * A request to speak another protocol. After a 101 the client's socket and the stream are spliced;
- * any other response goes out as an ordinary one. The connection then serves the next request, if
- * nothing came after this one that may have been meant for the other protocol; else it closes.
+ * Proxies an HTTP/1.1 upgrade request. After a 101, the client's socket is spliced to the stream.
+ * Any other response is forwarded normally. The connection is then kept alive, unless the client
+ * has sent further bytes that may have been meant for the new protocol.
  *
  *     waiting ──101──▶ spliced
  *        ├─────other response──▶ responding ──▶ kept, closing
@@ -59,7 +62,10 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
   private readonly options: UpgradeExchangeOptions
   private readonly reader: ResponseReader
   private readonly attempts: Attempts
-  /** Its bytes wait for the 101: a service that does not switch would read them as a request. */
+  /**
+   * Buffers the client's bytes until the 101. A service that declines the upgrade would parse them
+   * as a request.
+   */
   private readonly waiting: WaitingSocket
   private readonly bytesReadBefore: number
   private readonly bytesWrittenBefore: number
@@ -121,7 +127,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     abortSocket(this.socket)
   }
 
-  /** The client's connection is closed. */
+  /** Called when the client connection has closed. */
   clientDone(): void {
     this.options.connections.remove(this)
     this.attempts.close()
@@ -148,7 +154,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     abortSocket(this.socket)
   }
 
-  // Called by the stream, up to the 101.
+  // Called by the stream, until the 101.
 
   data(bytes: Uint8Array): void {
     const { attempts, reader } = this
@@ -167,7 +173,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
   }
 
   drain(): void {
-    // Only the head and the body are written before the splice: nothing waits for room.
+    // Only the head and the body are written before the splice, so there is nothing to resume.
   }
 
   silent(error: YamuxError): void {
@@ -224,7 +230,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     }
     this.state = { kind: 'kept' }
     socket.off('drain', this.repay)
-    // Else the responses for a client that reads nothing would pile up.
+    // Wait for the write to flush, or responses would pile up for a client that does not read.
     socket.write('', () => {
       if (socket.destroyed) return
       attempts.close()
@@ -247,7 +253,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)
     socket.resume()
-    // The splice returns the credit for all that follows the head.
+    // Return flow control credit for the head only. The splice does so for everything after it.
     stream.consumed(this.owedBytes - rest.length)
     this.owedBytes = 0
     if (rest.length > 0) splice.data(rest)

@@ -15,7 +15,7 @@ const BODY: RequestBody = {
 const streamInto = (pieces: Uint8Array[]) =>
   ({ write: (piece: Uint8Array) => pieces.push(piece) > 0 }) as Stream
 
-test('Upload: an end that arrives between two upstreams is kept, also above the limit', () => {
+test('Upload: buffers the end of a body that arrives between two attempts, even above the limit', () => {
   const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', progress: () => {} })
   upload.data(new Uint8Array(65_526))
   expect(upload.rewind()).toBe(true)
@@ -28,7 +28,7 @@ test('Upload: an end that arrives between two upstreams is kept, also above the 
 test.each([
   ['length', 'length-and-trailers', 'hia: b\r\n\r\n'],
   ['length-and-trailers', 'length', 'hi'],
-] as const)('Upload: a body sent as %s is sent again as %s', (framing, next, text) => {
+] as const)('Upload: a body sent as %s is replayed as %s', (framing, next, text) => {
   const upload = new Upload(BODY, streamInto([]), { framing, progress: () => {} })
   upload.data(Buffer.from('hi'))
   upload.end(['a', 'b'])

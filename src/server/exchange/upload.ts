@@ -7,29 +7,36 @@ import type { Stream } from '../../yamux/session.ts'
 import type { RequestBody } from '../../net/edge/client-request.ts'
 import { forwardedTrailers } from './forwarded-trailers.ts'
 
-/** How the upstream finds the end of the body; `until-end` is the end of the stream. */
+/** How the upstream detects the end of the body. With `until-end`, it ends when the stream does. */
 export type UploadFraming = 'length' | 'length-and-trailers' | 'chunked' | 'until-end'
 
 /**
- * Carries a request's body up the stream, as fast as the stream takes it. Until the response
- * begins, the start of the body is kept, so that the request can go to another upstream.
+ * Writes a request body to the upstream's stream, respecting backpressure. Until the response
+ * starts, the beginning of the body is buffered so that the request can be retried on another
+ * upstream.
  */
 export class Upload implements BodyHandler {
   private readonly body: RequestBody
   private stream: Stream
   private framing: UploadFraming
   private readonly progress: (bytes: Uint8Array) => void
-  /** Bytes of the body so far. */
+  /** The number of body bytes received so far. */
   byteCount = 0
   /** Set when the body is complete. */
   private trailers: Fields | undefined
-  /** All that was written so far; undefined when that became too much, or is no longer needed. */
+  /**
+   * Everything written so far, for a retry. Undefined once it exceeds the limit or is no longer
+   * needed.
+   */
   private kept: Uint8Array[] | undefined = []
   private keptBytes = 0
-  /** Between two streams. The end of a paused body may still arrive, and must be kept. */
+  /**
+   * True between two attempts. The end of a paused body may still arrive, and must be buffered even
+   * beyond the limit.
+   */
   private isRewound = false
 
-  /** `progress` is called with the bytes of the body as they arrive. */
+  /** `onData` is called with each body chunk as it arrives. */
   constructor(
     body: RequestBody,
     stream: Stream,
@@ -42,14 +49,14 @@ export class Upload implements BodyHandler {
     body.read(this)
   }
 
-  /** Whether all of the body is on the stream. */
+  /** Whether the whole body has been written to the stream. */
   get done(): boolean {
     return this.trailers !== undefined
   }
 
   /**
-   * The stream is lost: reads no more of the body until `redirect`. False when not all that was
-   * written is kept.
+   * Prepares for a retry after the stream is lost, pausing the body until `redirect`. Returns false
+   * if the body can no longer be replayed.
    */
   rewind(): boolean {
     if (this.kept === undefined) return false
@@ -58,9 +65,12 @@ export class Upload implements BodyHandler {
     return true
   }
 
-  /** Continues with another stream, from the body's first byte. Only its end may differ. */
+  /**
+   * Replays the body on another stream from the first byte. The new framing may differ only in how
+   * the body ends.
+   */
   redirect(stream: Stream, framing: UploadFraming): void {
-    assert(this.kept !== undefined, 'all that was written is kept')
+    assert(this.kept !== undefined, 'the replay buffer holds everything written so far')
     this.isRewound = false
     this.stream = stream
     this.framing = framing
@@ -70,12 +80,12 @@ export class Upload implements BodyHandler {
     if (writable) this.body.resume()
   }
 
-  /** The response has begun: the request stays with this upstream. */
+  /** Drops the replay buffer. Once the response has started, the request cannot be retried. */
   settle(): void {
     this.kept = undefined
   }
 
-  /** The stream takes bytes again. */
+  /** Called when the stream can accept more data. */
   resume(): void {
     this.body.resume()
   }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
 import { WaitingSocket } from './waiting-socket.ts'
 
-test('WaitingSocket: a client that ended its side before its turn is gone', async () => {
+test('WaitingSocket: closes a client that half-closed before its request was handled', async () => {
   const client = new FakeSocket()
   client.resume()
   client.receiveEnd()

@@ -1,20 +1,23 @@
 import type { Socket } from 'node:net'
 import { closeGently } from '../../net/socket/close-gently.ts'
 
-/** Bytes that are kept of a client that writes before its upgrade is granted. */
+/** How much to buffer from a client that writes before its upgrade is accepted. */
 const EARLY_BYTES_MAX = 64 * 1024
 
 /**
- * The socket of a client that waits for the response to its request for another protocol. Bytes
- * that arrive meanwhile are kept. A client that ends its side counts as gone, unlike that of an
- * ordinary request, since it could send nothing in the new protocol.
+ * Holds a client's socket while its upgrade request is pending, and buffers any data that arrives.
+ * Unlike for ordinary requests, a half-close counts as a disconnect, since the client could send
+ * nothing in the new protocol.
  */
 export class WaitingSocket {
   private readonly socket: Socket
   private readonly early: Buffer[]
   private earlyBytes: number
 
-  /** `early` came right after the request. `mayEnd`: a bare TCP client may have said all. */
+  /**
+   * `earlyData` followed the request. `allowsHalfClose` is for raw TCP clients, which may already
+   * have sent everything.
+   */
   constructor(socket: Socket, early: Buffer, mayEnd = false) {
     this.socket = socket
     this.early = [early]
@@ -23,11 +26,11 @@ export class WaitingSocket {
     socket.on('data', this.keepEarly)
     if (mayEnd) return
     socket.once('end', this.left)
-    // The end may have come while an earlier request was served.
+    // The FIN may have arrived while an earlier request was being served.
     if (socket.readableEnded) process.nextTick(this.left)
   }
 
-  /** Ends the wait and returns the bytes that arrived meanwhile. */
+  /** Stops buffering and returns the buffered data. */
   stopWaiting(): Buffer {
     this.socket.off('data', this.keepEarly)
     this.socket.off('end', this.left)
@@ -39,13 +42,13 @@ export class WaitingSocket {
     return this.earlyBytes === 0
   }
 
-  /** Ends the wait of a socket that serves another request, and returns the first bytes of it. */
+  /** Releases the socket for keep-alive reuse, and returns the first bytes of the next request. */
   release(): Buffer {
     this.socket.off('error', this.left)
     return this.stopWaiting()
   }
 
-  /** Closes after a response that did not grant the protocol. */
+  /** Closes the socket after a response that declined the upgrade. */
   close(): void {
     this.stopWaiting()
     closeGently(this.socket)
@@ -62,8 +65,5 @@ export class WaitingSocket {
   }
 }
 
-/**
- * A silent connection without a response to wait for is left alone for so long before TCP probes
- * whether its client is there.
- */
+/** The idle time before TCP keep-alive probes start on an upgraded or raw connection. */
 export const CLIENT_PROBE_MS = 15_000

@@ -24,7 +24,7 @@ test.each([
   ['orders.us.example.com:80', 'us-orders', true, ''],
   ['www.us.example.com', 'site', false, ''],
   ['Claimed.example.com:80', 'wiki', false, 'acme'],
-])('HostDirectory: %s leads to %s', (host, endpointId, hasLabel, tenantId) => {
+])('HostDirectory: maps %s to %s', (host, endpointId, hasLabel, tenantId) => {
   expect(directory.find(host)).toEqual({ endpointId, hasLabel, tenantId })
 })
 
@@ -35,6 +35,6 @@ test.each(['customer.com', 'a.b.eu.example.com', 'eu.example.com', '[::1]:80', '
   },
 )
 
-test('HostDirectory: a label is no replacement pattern', () => {
+test('HostDirectory: substitutes the label literally, not as a replacement pattern', () => {
   expect(directory.find('$&.eu.example.com')?.endpointId).toBe('$&')
 })

@@ -3,44 +3,50 @@ import { findByHost, hostNameOf } from '../../std/host-name.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
 import { type HostRule, LABEL, prefixOf } from './host-settings.ts'
 
-/** The endpoint that a host name leads to. */
+/** The endpoint that a host name maps to. */
 export interface HostTarget {
   readonly endpointId: string
-  /** Part of the id is a label of the host, whose case has no meaning. */
+  /** True if part of the id comes from a host label, and is therefore case-insensitive. */
   readonly hasLabel: boolean
-  /** The tenant of the endpoint; '' if a rule names none. */
+  /** The endpoint's tenant. Empty if the rule specifies none. */
   readonly tenantId: string
-  /** Of a host with paths: all of its endpoints, the longest path first. The last is this one. */
+  /**
+   * For a path-routed host: all of its endpoints, longest path first. This target is the last
+   * entry.
+   */
   readonly paths?: readonly PathTarget[]
 }
 
-/** One of the endpoints of a host with paths. */
+/** One endpoint of a path-routed host. */
 export interface PathTarget extends HostTarget {
-  /** No slash at its end; '' for all paths that no other has. */
+  /** The path prefix, without a trailing slash. Empty for the catch-all endpoint. */
   readonly prefix: string
   readonly isStripped: boolean
-  /** Its pages may use the sessions of the others, although it is public. */
+  /**
+   * Whether the endpoint may be public even though its pages can use the sessions of the host's
+   * other endpoints.
+   */
   readonly sharesOrigin: boolean
 }
 
 /**
- * Finds the endpoints of hosts that are domains of their own: first by the rules of `proxy.hosts`,
- * then by the claims of listeners. For all other hosts the first label is the endpoint.
+ * Maps custom domains to endpoints, first by the `proxy.hosts` rules and then by the hosts that
+ * listeners claim. For all other hosts, the first label is the endpoint id.
  */
 export class HostDirectory {
-  /** Whether any host has paths. */
+  /** Whether any host routes by path. */
   hasPaths = false
-  /** By host, the longest path first. */
+  /** The rules for each host, longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
   private readonly claimantOf: (name: string) => RouteKey | undefined
 
-  /** `claimantOf`: see ClusterTable. */
+  /** `findClaimant` returns the endpoint whose listeners claim a host name (see ClusterTable). */
   constructor(rules: readonly HostRule[], claimantOf: (name: string) => RouteKey | undefined) {
     this.claimantOf = claimantOf
     this.configure(rules)
   }
 
-  /** Applies changed rules to later requests. Of two for one host and path the first counts. */
+  /** Replaces the rules. If two have the same host and path, the first wins. */
   configure(rules: readonly HostRule[]): void {
     this.rules.clear()
     this.hasPaths = rules.some((rule) => prefixOf(rule) !== '')
@@ -51,13 +57,13 @@ export class HostDirectory {
     }
   }
 
-  /** As `find`, by the rules alone. */
+  /** Like `find`, but ignores hosts that listeners claim. */
   findConfigured(host: string): HostTarget | undefined {
     const rules = findByHost(this.rules, hostNameOf(host))
     return rules && targetOfAll(rules, host)
   }
 
-  /** `host` is the value of the Host field. */
+  /** Looks up a Host header value. */
   find(host: string): HostTarget | undefined {
     const name = hostNameOf(host)
     const rules = findByHost(this.rules, name)
@@ -80,7 +86,7 @@ function targetOfAll(rules: readonly HostRule[], host: string): HostTarget {
 
 function targetOf({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {
   if (!endpoint.includes(LABEL)) return { endpointId: endpoint, hasLabel: false, tenantId }
-  // The label as it was received: an endpoint with exactly that id goes first.
+  // Keep the label's original case, because an endpoint with exactly that id takes precedence.
   const label = host.slice(0, host.indexOf('.'))
   return { endpointId: endpoint.replaceAll(LABEL, () => label), hasLabel: true, tenantId }
 }

@@ -33,7 +33,7 @@ test.each([
   ['a.test', '/api/v%32', 400],
   ['only.test', '/api//x', 'api /api//x'],
   ['only.test', '/', 404],
-])('choosePath: %s%s leads to %s', (host, target, expected) => {
+])('matchHostPath: routes %s%s to %s', (host, target, expected) => {
   const chosen = choosePath(directory.find(host)?.paths ?? [], target)
   expect(
     'mount' in chosen ? `${chosen.endpoint.endpointId} ${chosen.mount.target}` : chosen.status,
@@ -76,6 +76,6 @@ test.each([
   [[{ ...WEB, strip_path: true }], 'strip_path needs a path'],
   [[WEB, { ...WEB, path: '/a', tenant: 'acme' }], 'the same tenant'],
   [['/a/b', '/A'].map((path) => ({ host: 'a.test', endpoint: 'web', path })), 'differ in case'],
-])('proxy.hosts: %j is refused', (hosts, text) => {
+])('proxy.hosts: rejects %j', (hosts, text) => {
   expect(() => load(hosts)).toThrow(text)
 })

@@ -9,13 +9,15 @@ import {
 } from '../../net/http/local-reply.ts'
 import type { PathTarget } from './host-directory.ts'
 
-/** Where the endpoint of a request lies below a host with paths. */
+/** Where a request's endpoint is mounted on a path-routed host. */
 export interface Mount {
-  /** `/api`, exactly as the request spells it; '' for the endpoint that gets all other paths. */
+  /**
+   * The matched prefix exactly as in the request, such as `/api`. Empty for the catch-all endpoint.
+   */
   readonly prefix: string
-  /** The service does not see the prefix. */
+  /** Whether the prefix is stripped before forwarding. */
   readonly isStripped: boolean
-  /** The target as the service gets it, and as rules judge it. */
+  /** The request target that the service receives and that access rules match against. */
   readonly target: string
 }
 
@@ -24,15 +26,16 @@ export interface ChosenPath {
   readonly mount: Mount
 }
 
-/** RFC 9728 §3.1: it stands between the host and the path of a resource. */
+/** The well-known path that is inserted between a resource's host and its path (RFC 9728 §3.1). */
 export const RESOURCE_METADATA = '/.well-known/oauth-protected-resource'
 
 const NO_PATH = requestError(404, 'no endpoint has this path of the host')
 const ODD_PATH = badRequest('the path can be read in several ways')
 
 /**
- * The endpoint for a target. `paths` has the longest first. The metadata of a resource goes with
- * the resource, unless a rule names its path.
+ * Selects the endpoint for a request target. `paths` is sorted longest first. A request for
+ * protected resource metadata goes to the resource's endpoint, unless a rule matches the metadata
+ * path itself.
  */
 export function choosePath(paths: readonly PathTarget[], target: string): ChosenPath | LocalReply {
   const chosen = longestMatch(paths, target)
@@ -45,7 +48,10 @@ export function choosePath(paths: readonly PathTarget[], target: string): Chosen
   return { endpoint, mount: { ...mount, target: RESOURCE_METADATA + rest } }
 }
 
-/** Two endpoints may lead to one service, so a path that may belong to either goes to neither. */
+/**
+ * Finds the longest matching prefix. An ambiguous path is rejected, because two endpoints may share
+ * one service.
+ */
 function longestMatch(paths: readonly PathTarget[], target: string): ChosenPath | LocalReply {
   const read = readPath(target)
   for (const endpoint of paths) {
@@ -54,14 +60,17 @@ function longestMatch(paths: readonly PathTarget[], target: string): ChosenPath 
     if (match === 'no') continue
     if (match === 'maybe' || !target.startsWith(prefix)) return ODD_PATH
     const rest = isStripped ? below(prefix, target) : target
-    // To many services `//a/b` is a URL with the host `a`.
+    // Many services parse `//a/b` as a URL with the host `a`.
     if (isStripped && /^\/[/\\]/.test(rest)) return ODD_PATH
     return { endpoint, mount: { prefix, isStripped, target: rest } }
   }
   return NO_PATH
 }
 
-/** A target without the prefix: `/api/x` → `/x`, `/api?x` → `/?x`. Others stay as they are. */
+/**
+ * Strips the prefix from a target: `/api/x` → `/x`, `/api?x` → `/?x`. Other targets are returned
+ * unchanged.
+ */
 export function below(prefix: string, target: string): string {
   if (prefix === '' || !hasPrefix(target, prefix)) return target
   const rest = target.slice(prefix.length)
@@ -73,8 +82,8 @@ function hasPrefix(target: string, prefix: string): boolean {
 }
 
 /**
- * Sends a browser from `/api` to `/api/`, so that the relative links of the page stay below the
- * prefix. The service cannot do that: it gets `/` for both.
+ * Redirects a browser from `/api` to `/api/`, so that the page's relative links stay under the
+ * prefix. The service cannot do this itself, since it receives `/` for both.
  */
 export function slashRedirect(
   { prefix, isStripped }: Mount,
@@ -82,27 +91,27 @@ export function slashRedirect(
 ): LocalReply | undefined {
   if (!isStripped || target.split('?', 1)[0] !== prefix) return undefined
   if (!isPageNavigation(method, fields)) return undefined
-  // It is relative, because a proxy in front may have a prefix of its own.
+  // Use a relative URL, because a proxy in front of Piko may add its own prefix.
   const location = `.${prefix.slice(prefix.lastIndexOf('/'))}/${target.slice(prefix.length)}`
   return { ...localReply(302, { Location: location }), error: 'slash added' }
 }
 
-/** What a service that does not see its prefix was told about the client's URL. */
+/** The parts of the client's URL that are forwarded to a service whose prefix is stripped. */
 export interface ToldPlace {
-  /** Host, and X-Forwarded-Host. */
+  /** The Host and X-Forwarded-Host values. */
   readonly hosts: readonly string[]
-  /** X-Forwarded-Prefix: that of a trusted proxy, and then Piko's. */
+  /** The X-Forwarded-Prefix value: a trusted proxy's prefix followed by Piko's. */
   readonly prefix: string
 }
 
-/** The fields of a response with the prefix in a redirect to this host, unless it is there. */
+/** Adds the prefix to a Location header that points to this host, unless it is already there. */
 export function withPrefixedLocation(fields: Fields, mount: Mount, told: ToldPlace): Fields {
   return fields.map((text, i) =>
     i % 2 === 1 && isField(fields[i - 1] as string, 'location') ? located(text, mount, told) : text,
   )
 }
 
-/** RFC 3986 §4.2. Browsers take a backslash for a slash. */
+/** Splits a URI reference (RFC 3986 §4.2). Browsers treat a backslash as a slash. */
 const REFERENCE = /^((?:[a-z][a-z\d+.-]*:)?(?:[/\\]{2}([^/\\?#]*))?)(.*)$/is
 
 function located(location: string, { prefix, target }: Mount, told: ToldPlace): string {
@@ -110,7 +119,8 @@ function located(location: string, { prefix, target }: Mount, told: ToldPlace): 
   const isOwn = told.hosts.some((host) => bare(host) === bare(authority ?? ''))
   if (start !== '' && !(isOwn && /^(?:https?:)?\/\//i.test(start))) return location
   if (hasPrefix(rest, prefix) || hasPrefix(rest, told.prefix)) return location
-  // A field has bytes, which URL would take for characters.
+  // Percent-encode non-ASCII bytes, which `URL` would otherwise treat as characters and encode as
+  // UTF-8.
   const written = rest.replaceAll(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
   const base = 'http://service'
   const url = start === '' ? URL.parse(written, base + target) : URL.parse(base + written)

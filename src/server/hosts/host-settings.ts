@@ -5,10 +5,12 @@ import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 
-/** In `endpoint`: the label that the asterisk of the host matched. */
+/** The placeholder in `endpoint` for the label that the host's wildcard matched. */
 export const LABEL = '{1}'
 
-/** Segments that need no escapes in a URL, and that every service reads alike. */
+/**
+ * Allows only segments that need no URL escaping and that every service interprets the same way.
+ */
 const PATH = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
 const PATH_MAX = 200
 
@@ -17,35 +19,35 @@ const ruleSection = section(
     host: hostPattern({
       required: true,
       help:
-        'The host name in the requests, on every port: app.example.com. *.example.com stands for ' +
-        'the names directly below example.com; an exact name overrides it.',
+        'Host name to match, on any port, such as app.example.com. *.example.com matches ' +
+          'names one level below example.com. An exact name takes precedence over a wildcard.',
     }),
     path: text({
       ifEmpty: 'refused',
       check: pathMistake,
       help:
-        'The rule is for this path and those below it, such as /api. The longest path that ' +
-        'matches counts. Without it, the rule is for all other paths of the host.',
+        'Path prefix to match, such as /api. The longest matching prefix wins. A rule ' +
+          'without a path matches all remaining paths of the host.',
     }),
     endpoint: text({
       required: true,
       help:
-        'The endpoint that gets the requests. {1} stands for the label that the asterisk of the ' +
-        'host matched.',
+        "Endpoint that receives the requests. {1} is replaced with the label that the host's " +
+          'wildcard matched.',
     }),
     tenant: text({
       ifEmpty: 'deliberate',
-      help: 'The tenant that the endpoint belongs to. Without it, the request names the tenant.',
+      help: 'Tenant that owns the endpoint. If unset, the tenant is taken from the request.',
     }),
     stripPath: flag({
       help:
-        'Whether the service gets requests without path at their beginning. X-Forwarded-Prefix ' +
-        'then names it, and redirects get it back.',
+        'Whether to strip the path prefix before forwarding. The prefix is then sent in ' +
+          'X-Forwarded-Prefix and added back to redirects.',
     }),
     shareOrigin: flag({
       help:
-        'Whether this endpoint may be public while others of the host have sessions of a login ' +
-        'or a link. Its pages can then use these sessions.',
+        'Whether this endpoint may be public while other endpoints on the host use login or ' +
+          'share link sessions. Its pages can then use those sessions.',
     }),
   },
   {
@@ -62,32 +64,32 @@ const ruleSection = section(
   },
 )
 
-/** Host names are normalised (hostPattern). */
+/** Host names are already normalized by `hostPattern`. */
 export type HostRule = ConfigOf<typeof ruleSection>
 
-/** `proxy.hosts`: endpoints by the host names of their own domains. */
+/** `proxy.hosts`: maps custom domains to endpoints. */
 export const hostRules = items(ruleSection, {
   ifEmpty: 'harmless',
   reload: true,
   called: { noun: 'host', by: 'host' },
   help:
-    'Endpoints that clients reach at domains of their own. A host without a rule names the ' +
-    'endpoint by its first label.',
+    'Maps custom domains to endpoints. For a host without a rule, the first label is the ' +
+      'endpoint id.',
 })
 
-/** The path of a rule without a slash at its end. */
+/** Returns a rule's path without the trailing slash. */
 export function prefixOf({ path }: { readonly path: string }): string {
   return path.endsWith('/') ? path.slice(0, -1) : path
 }
 
 function pathMistake(path: string): string | undefined {
   if (path.length > PATH_MAX) return `path has more than ${PATH_MAX} characters`
-  if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not have the part _piko'
+  if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not contain the segment _piko'
   if (PATH.test(path)) return undefined
-  return 'path must be like /api/v1: letters, digits and ._~@+=,-, and no part ends in a dot'
+  return 'path must be like /api/v1: letters, digits and ._~@+=,-, with no segment ending in a dot'
 }
 
-/** Rules that cannot stand beside an earlier one of their host. */
+/** Reports path rules that conflict with another rule for the same host. */
 export function* clashingRules(rules: readonly HostRule[]): Generator<Diagnostic> {
   for (const rule of rules.filter((each) => prefixOf(each) !== '')) {
     const { host, path, tenant } = rule
@@ -105,7 +107,7 @@ export function* clashingRules(rules: readonly HostRule[]): Generator<Diagnostic
   }
 }
 
-/** Rules that no request reaches. */
+/** Reports duplicate rules, which can never match. */
 export function* unreachableRules(rules: readonly HostRule[]): Generator<Diagnostic> {
   const first = new Map<string, HostRule>()
   for (const rule of rules) {
@@ -114,14 +116,14 @@ export function* unreachableRules(rules: readonly HostRule[]): Generator<Diagnos
     if (winner === undefined) first.set(place, rule)
     else {
       const advice =
-        `the second rule for ${place} never applies: its requests go to the endpoint ` +
-        `${winner.endpoint} of the first`
+        `the second rule for ${place} never applies: the first rule sends its requests to ` +
+          `the endpoint ${winner.endpoint}`
       yield { at: 'hosts', text: advice }
     }
   }
 }
 
-/** Rules whose tenant does not exist. */
+/** Reports rules whose tenant does not exist. */
 export function* foreignTenants(
   rules: readonly HostRule[],
   tenants: readonly { readonly id: string }[],

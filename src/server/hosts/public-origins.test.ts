@@ -24,6 +24,6 @@ test.each([
   ['wiki.piko.test', 'acme', 'wiki', undefined],
   ['wiki.acme.test', '', 'wiki', undefined],
   ['*.piko.test', '', '*', undefined],
-])('PublicOrigins: %s for "%s" and %s is %s', (host, tenantId, endpointId, origin) => {
+])('PublicOrigins: host %s, tenant "%s" and endpoint %s give the origin %s', (host, tenantId, endpointId, origin) => {
   expect(origins.of(host, routeKeyOf(tenantId, endpointId))).toBe(origin)
 })

@@ -6,18 +6,19 @@ import type { HostDirectory } from './host-directory.ts'
 import type { Mount } from './host-paths.ts'
 
 export interface PublicOriginsOptions {
-  /** `proxy.public_url`; '' without one. */
+  /** `proxy.public_url`, or empty if it is unset. */
   readonly publicUrl: string
   readonly hosts: Pick<HostDirectory, 'findConfigured'>
   readonly tenants: Pick<TenantDirectory, 'routeKeyOf'>
-  /** The tenant of a host's domain; '' without one. */
+  /** Returns the tenant that owns a host's domain, or an empty string. */
   readonly tenantOf: (host: string) => string
 }
 
 /**
- * The origins that operators gave to endpoints, by `proxy.public_url`, `proxy.hosts` and the
- * domains of tenants. Any host names an endpoint by its first label, so only these may be trusted.
- * Scheme and port are those of `public_url`, and without it https and 443.
+ * Resolves the origins that operators assigned to endpoints through `proxy.public_url`,
+ * `proxy.hosts` and tenant domains. Only these origins can be trusted, because any host at all
+ * selects an endpoint by its first label. The scheme and port come from `public_url`, and default
+ * to https and 443.
  */
 export class PublicOrigins {
   private readonly options: PublicOriginsOptions
@@ -31,8 +32,9 @@ export class PublicOrigins {
   }
 
   /**
-   * `https://shop.piko.example.com`; undefined unless `host` is a host of this very endpoint. A
-   * host with paths is that only for a request whose path has chosen the endpoint.
+   * Returns an origin such as `https://shop.piko.example.com`, or undefined if `host` is not
+   * assigned to this endpoint. A path-routed host counts only if the request's path selected the
+   * endpoint.
    */
   of(host: string, routeKey: RouteKey, mount?: Mount): string | undefined {
     const name = hostNameOf(host)
@@ -42,7 +44,7 @@ export class PublicOrigins {
     return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
   }
 
-  /** The origin that `proxy.public_url` gives to the endpoint, if any. */
+  /** Returns the origin that `proxy.public_url` assigns to the endpoint, if any. */
   usualOf(routeKey: RouteKey): string | undefined {
     return this.of(
       this.url.hostname.replace('*', () => routeKey),

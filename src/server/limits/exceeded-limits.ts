@@ -3,7 +3,10 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
-/** The limits that are counted, by their settings. Those without a setting have a short name. */
+/**
+ * The limits that are counted, named after their settings. Limits without a setting have a short
+ * name.
+ */
 export const LIMITS = [
   'proxy.limits.max_connections',
   'proxy.limits.max_connections_per_address',
@@ -43,36 +46,37 @@ export const LIMITS = [
 
 export type Limit = (typeof LIMITS)[number]
 
-/** Hears that a limit was exceeded: how often since the start, and by which client last. */
+/** Called when a limit is exceeded, with the total count since startup and the latest client IP. */
 export type LimitReport = (
   limit: Limit,
   about: { readonly total: number; readonly client_ip?: string },
 ) => void
 
-/** Each limit is logged at most this often, so that an attack cannot fill the disk. */
+/** The minimum interval between log lines for one limit, so that an attack cannot fill the disk. */
 const LOG_INTERVAL_MS = 10_000
 
-/** Counts what was refused or ended because of a limit, and logs each limit now and then. */
+/** Counts rejections and disconnects caused by limits, and logs them at a limited rate. */
 export class ExceededLimits {
   private readonly counters: Family<Counter>
   private readonly logger: Logger
   private readonly report: LimitReport
   private readonly loggedMs = new Map<Limit, number>()
 
-  /** `report` is called as often as the log gets a line. */
+  /** `report` is called once for each log line. */
   constructor(metrics: Metrics, logger: Logger, report: LimitReport = () => {}) {
     this.logger = logger
     this.report = report
     this.counters = metrics.counterFamily(
       'piko_limits_exceeded_total',
-      'What was refused or ended because it was beyond a limit; `limit` is its setting.',
+      'Rejections and disconnects caused by a limit. The `limit` label is the name of its ' +
+        'setting.',
       ['limit'],
     )
-    // All counters exist from the start, so that an alert on growth sees the first event.
+    // Initialize every counter to 0, so that alerts on an increase see the first event.
     for (const limit of LIMITS) this.counters.with(limit)
   }
 
-  /** How often each limit was exceeded, without those that never were. */
+  /** Returns how often each limit was exceeded, omitting zero counts. */
   totals(): { limit: string; total: number }[] {
     return Array.from(this.counters.entries(), ({ labels, member }) => ({
       limit: labels['limit'] as string,
@@ -80,7 +84,9 @@ export class ExceededLimits {
     })).filter(({ total }) => total > 0)
   }
 
-  /** `peer` is the address that the log names; it may be forged in datagrams. */
+  /**
+   * Records that a limit was exceeded. `peer` is the address to log, which may be spoofed for UDP.
+   */
   note(limit: Limit, peer = ''): void {
     const counter = this.counters.with(limit)
     counter.inc()

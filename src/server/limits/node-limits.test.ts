@@ -8,7 +8,7 @@ import { NodeLimits } from './node-limits.ts'
 
 const load = (...argv: string[]) => loadConfig(serverConfig, { argv })
 
-test('NodeLimits: changed limits hold without a restart, and new load balancers are exempt', () => {
+test('NodeLimits: applies reloaded limits without a restart and exempts new load balancers', () => {
   const limits = new NodeLimits(load(), {
     metrics: new Metrics(),
     youngGc: YoungGenerationGc.collected(),

@@ -12,14 +12,14 @@ import type { PortGuard, PortLimits } from './port-guard.ts'
 import { noteSessionLimit } from './session-limit.ts'
 import { bufferedBytesMax } from './settings.ts'
 
-/** The limits of a port, and the counters of what exceeds them. */
+/** A port's guard and buffer budget, and the counters for exceeded limits. */
 export interface PortBounds {
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
   readonly budget: BufferBudget
 }
 
-/** The settings of a node that contain limits. */
+/** The node settings that define limits. */
 export interface LimitSettings {
   readonly limits: { readonly maxBufferedBytes: number }
   readonly proxy: { readonly limits: PortLimits; readonly trustedProxies: readonly string[] }
@@ -32,16 +32,16 @@ export interface LimitSettings {
   readonly cluster: { readonly gossip: Omit<GossipPortLimits, 'exceeded'> }
 }
 
-/** A port whose connections other processes of the node may serve. */
+/** A port whose connections may be served by worker processes. */
 export type SharedPort = 'proxy' | 'upstream' | 'gossip'
 
-/** The other processes of a node that has several. */
+/** Hooks to the other processes of a multi-process node. */
 export interface OtherProcesses {
-  /** Takes the connections of the shared ports; undefined where this process serves them. */
+  /** Hands a shared port's connection to another process. Undefined if this process serves them. */
   readonly take?:
     | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
     | undefined
-  /** Is told of each address that is banned here. */
+  /** Called for each address that this process bans. */
   readonly banned?: ((port: PortName, address: string) => void) | undefined
 }
 
@@ -55,13 +55,15 @@ export interface NodeLimitsOptions {
 
 export type PortName = 'proxy' | 'upstream' | 'admin'
 
-/** The limits of a node, and the counters of what exceeded them. */
+/** A node's limits, and the counters for exceeded limits. */
 export class NodeLimits {
   readonly budget: BufferBudget
   private readonly config: LimitSettings
   private readonly exceeded: ExceededLimits
   private readonly youngGc: YoungGenerationGc
-  /** The redirect port has a second guard with the limits of the proxy port. */
+  /**
+   * A port name can appear twice: the redirect port has its own guard with the proxy port's limits.
+   */
   private readonly guards: (readonly [PortName, PortGuard])[] = []
   private readonly processes: OtherProcesses
 
@@ -74,12 +76,15 @@ export class NodeLimits {
     this.budget = new BufferBudget(bufferedBytesMax(config.limits.maxBufferedBytes))
     metrics.gauge(
       'piko_buffered_bytes',
-      'Bytes of responses that wait for clients, and of HTTP/2 uploads that wait for services.',
+      'Bytes of responses buffered for clients and of HTTP/2 uploads buffered for services.',
       () => this.budget.heldBytes,
     )
   }
 
-  /** `isServedHere`: no other process takes its connections. */
+  /**
+   * Creates the guard for a port. With `isServedHere`, its connections are never handed to another
+   * process.
+   */
   forPort(port: PortName, isServedHere = false): PortBounds {
     const { exceeded, budget, youngGc } = this
     const { take, banned } = this.processes
@@ -97,34 +102,34 @@ export class NodeLimits {
     return { guard, exceeded, budget }
   }
 
-  /** Takes the changed limits of connections. */
+  /** Applies reloaded connection limits. */
   reload(config: LimitSettings): void {
     for (const [port, guard] of this.guards) guard.configure(limitsOf(config, port))
   }
 
-  /** When a client, an agent or a load balancer was connected to a port last. */
+  /** The last time that any client, agent or load balancer was connected to a port. */
   get lastUsedMs(): number {
     return Math.max(...this.guards.map(([, guard]) => guard.lastUsedMs))
   }
 
-  /** How often each limit was exceeded, without those that never were. */
+  /** Returns how often each limit was exceeded, omitting zero counts. */
   totals(): { limit: string; total: number }[] {
     return this.exceeded.totals()
   }
 
-  /** The addresses that are banned now, by port. */
+  /** Lists the currently banned addresses of all ports. */
   bans(): (BannedAddress & { readonly port: PortName })[] {
     return this.guards.flatMap(([port, guard]) =>
       guard.bans().map(({ address, leftMs }) => ({ port, address, leftMs })),
     )
   }
 
-  /** Another process of the node has banned the address. */
+  /** Applies a ban made by another process of this node. */
   ban(port: PortName, address: string): void {
     this.guards.find(([name]) => name === port)?.[1].adoptBan(address)
   }
 
-  /** Lifts the bans of an address on all ports; whether there was one. */
+  /** Lifts an address's bans on all ports. Returns whether it was banned. */
   unban(address: string): boolean {
     return this.guards.map(([, guard]) => guard.unban(address)).includes(true)
   }
@@ -136,22 +141,25 @@ export class NodeLimits {
     }
   }
 
-  /** Counts a limit that a feature applies by itself. */
+  /** Records a violation of a limit that a feature enforces itself. */
   note(limit: Limit, peer: string): void {
     this.exceeded.note(limit, peer)
   }
 
-  /** Counts the limit that a session or a stream ended for, if there was one. */
+  /** Records the limit that caused a session or stream to close, if any. */
   readonly noteEnd = (error: YamuxError): void => noteSessionLimit(this.exceeded, error)
 }
 
 function limitsOf(config: LimitSettings, port: PortName): PortLimits {
   const { limits } = config[port]
-  // Trusted load balancers may open any number of connections.
+  // Trusted load balancers are exempt from per-address limits.
   return { ...limits, exempt: [...limits.exempt, ...proxiesOf(config, port)] }
 }
 
-/** A listener that dials the proxy port brings the connection of that port's balancer along. */
+/**
+ * Returns a port's trusted proxies. With `share_proxy_port`, listeners reach the upstream port
+ * through the proxy port's load balancer, so that one counts too.
+ */
 function proxiesOf({ proxy, upstream }: LimitSettings, port: PortName): readonly string[] {
   if (port !== 'upstream') return port === 'proxy' ? proxy.trustedProxies : []
   return [...upstream.trustedProxies, ...(upstream.shareProxyPort ? proxy.trustedProxies : [])]

@@ -11,57 +11,67 @@ import type { TurnShare } from '../../net/loop/turn-share.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { ExceededLimits } from './exceeded-limits.ts'
 
-/** Applies the limits of a port to its connections. */
+/** Enforces a port's connection limits and bans. */
 export interface PortGuard {
-  /** When the port had a connection last, on the clock of `performance.now()`. */
+  /** The last time the port had a connection, as a `performance.now()` timestamp. */
   readonly lastUsedMs: number
   /**
-   * `silenceMs` is how long a new connection may send nothing; `introduce` finds the client behind
-   * a load balancer.
+   * Applies the limits to a server. `silenceMs` is how long a new connection may go without sending
+   * data. `introduce` determines the client behind a load balancer.
    */
   attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
-  /** Counts a connection that moves here from another port. False: it is refused or held. */
+  /**
+   * Counts a connection transferred from another port. Returns false if it is refused, or held open
+   * because of a ban.
+   */
   admit(socket: Socket): boolean
-  /** Limits a connection of the TCP port `name`; calls `next` if this process serves it. */
+  /**
+   * Applies the limits to a connection on the TCP port `name`, and calls `next` if this process
+   * serves it.
+   */
   acceptBare(
     socket: Socket,
     port: { name: string; introduce: Introduction | undefined },
     next: () => void,
   ): void
-  /** Takes changed limits. Open connections and present bans stay. */
+  /** Applies changed limits. Open connections and active bans are kept. */
   configure(limits: PortLimits): void
-  /** Whether the address has no limits of its own, because many clients may be behind it. */
+  /** Whether the address is exempt from per-address limits, because many clients may share it. */
   readonly isExempt: (address: string) => boolean
-  /** The share of the event loop within which a connection is read. */
+  /** Returns the event-loop time budget for reading from a connection. */
   readonly shareOf: (socket: Socket) => TurnShare
-  /** Bans an address that floods this node. */
+  /** Bans an address that is flooding this node. */
   ban(address: string): void
-  /** Takes a ban that another process of the node has made. */
+  /** Applies a ban made by another process of this node. */
   adoptBan(address: string): void
   /**
-   * The response to a banned client behind a proxy. Its connection is the proxy's and may carry
-   * other clients, so it is neither held nor closed.
+   * Returns the reply for a banned client behind a proxy. The connection belongs to the proxy and
+   * may carry other clients, so it is neither held nor closed.
    */
   banRefusal(client: {
     readonly address: string
     readonly namedAddress: string
   }): LocalReply | undefined
-  /** The addresses that are banned now. */
+  /** Lists the currently banned addresses. */
   bans(): readonly BannedAddress[]
-  /** Lifts the ban of an address; whether it had one. */
+  /** Lifts an address's ban. Returns whether it was banned. */
   unban(address: string): boolean
-  /** Counts and bans an address whose connection sent too many frames without bytes. */
+  /** Counts and bans an address whose connection sent too many frames without data. */
   flooded(address: string): void
-  /** Whether the address has sent so many malformed heads that it gets no response any more. */
+  /**
+   * Records a malformed head. Returns true once the address has sent so many that it no longer gets
+   * a response.
+   */
   sentMalformed(socket: Socket): boolean
   /**
-   * Bans a client that has sent too many bad tokens, and closes the connection if it is the
-   * client's own; whether it did. `address` is the one that trusted proxies name.
+   * If `reply` rejects a bad token, counts the failure and bans the client after too many. Closes
+   * the connection unless it belongs to a proxy, and returns whether it did. `address` is the
+   * client IP as reported by trusted proxies.
    */
   cutsOff(socket: Socket, reply: object | undefined, address?: string): boolean
-  /** Resolves when the port has no connection. */
+  /** Resolves once the port has no connections. */
   untilEmpty(): Promise<void>
-  /** Closes the connections of banned addresses, and those that have sent nothing yet. */
+  /** Closes connections from banned addresses and those that have not sent any data yet. */
   close(): void
 }
 
@@ -72,7 +82,10 @@ export interface PortLimits {
   readonly floodBanMs: number
 }
 
-/** Connections of banned addresses that are held open, and their share of all connections. */
+/**
+ * Connections from banned addresses are held open (tarpitted), up to HELD_MAX and at most
+ * 1/HELD_DIVISOR of the connection limit.
+ */
 const HELD_MAX = 8_192
 const HELD_SHARE = 8
 
@@ -84,11 +97,11 @@ const REFUSAL = replyBytes({
 
 const BANNED = requestError(429, 'this address is banned for a flood')
 
-/** The limit that a connection exceeds which sends nothing at all. */
+/** The limit to count when a connection times out without sending any data. */
 const SILENCE = {
   proxy: 'proxy.http.read_header_timeout',
   upstream: 'upstream.limits.handshake_timeout',
-  // The admin port has no setting for it.
+  // The admin port has no setting for this timeout.
   admin: undefined,
 } as const
 
@@ -96,13 +109,13 @@ interface PortGuardParts {
   readonly limits: PortLimits
   readonly exceeded: ExceededLimits
   readonly youngGc: YoungGenerationGc
-  /** Takes the connections in place of the port's server, for another process. */
+  /** Hands connections to another process instead of the port's server. */
   readonly handOver?: ((socket: Socket, ended: () => void, tcpPort?: string) => void) | undefined
-  /** Is told of each address that is banned here. */
+  /** Called for each address that this process bans. */
   readonly banned?: ((address: string) => void) | undefined
 }
 
-/** Creates the guard of a port, which counts what it refuses. */
+/** Creates a port's guard, which also counts the connections that it refuses. */
 export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuardParts): PortGuard {
   const { limits, exceeded, youngGc, handOver, banned } = parts
   const exempt = new NetworkSet(limits.exempt)
@@ -113,7 +126,8 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
     exempt,
     bans,
     youngGc,
-    // The admin port may use the last descriptors: health and metrics matter most in an overload.
+    // The admin port may use the reserved file descriptors, since health checks and metrics matter
+    // most during an overload.
     reserve: port === 'admin' ? undefined : new DescriptorReserve(),
     exceeded: (limit, address) =>
       exceeded.note(limit === 'open_files' ? limit : `${port}.limits.${limit}`, address),

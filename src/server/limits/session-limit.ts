@@ -2,7 +2,7 @@ import { WebSocketError } from '../../websocket/error.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { ExceededLimits, Limit } from './exceeded-limits.ts'
 
-/** Counts the limit that a session or a stream was ended for, if there was one. */
+/** Records the limit that caused a session or stream to close, if any. */
 export function noteSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
   const limit = sessionLimit(error)
   if (limit !== undefined) exceeded.note(limit, error.client || peer)

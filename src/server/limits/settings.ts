@@ -5,7 +5,7 @@ import { BUFFER_SHARE, containerMemory } from '../../workers/container-memory.ts
 
 const MIB = 1_048_576
 
-/** The value of `auto`. */
+/** The internal value that represents `auto`. */
 const AUTO = 0
 const AUTO_BYTES_MAX = 512 * MIB
 
@@ -17,16 +17,17 @@ export const limitsSection = section(
         min: MIB,
         reload: 'workers',
         help:
-          'Bytes of responses and HTTP/2 uploads that the whole node may hold while nobody reads ' +
-          'them. The client that holds the most waits, and beyond the limit loses streams. auto: ' +
-          '512MiB, or a quarter of the memory limit of the container if that is less.',
+          'Maximum bytes of unread responses and HTTP/2 uploads that the whole node may ' +
+            'buffer. The client with the most buffered data is paused, and its streams are ' +
+            "reset if the limit is exceeded. auto: 512MiB or a quarter of the container's " +
+            'memory limit, whichever is less.',
       }),
     ),
   },
-  { help: 'Limits of the whole node.' },
+  { help: 'Node-wide limits.' },
 )
 
-/** The bytes that `limits.max_buffered_bytes` stands for. */
+/** Resolves `limits.max_buffered_bytes` to a byte count. */
 export function bufferedBytesMax(setting: number, memoryBytes = containerMemory()): number {
   if (setting !== AUTO) return setting
   return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_SHARE))

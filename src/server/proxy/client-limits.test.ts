@@ -32,7 +32,7 @@ function limited(connectionsMax = 10) {
 const outcomeOf = (deciding) =>
   deciding instanceof Promise ? 'waits' : (deciding.reply?.status ?? 'goes on')
 
-test('ClientLimits: bounds the requests of a client in flight', () => {
+test("ClientLimits: limits a client's in-flight requests", () => {
   const { ask, noted } = limited()
   const admitted = Array.from({ length: REQUESTS_MIN }, () => ask(CLIENT))
   expect(new Set(admitted.map(outcomeOf))).toEqual(new Set(['goes on']))
@@ -52,7 +52,7 @@ test.each([0, 2 * REQUESTS_MIN])('ClientLimits: %d connections allow more reques
 test.each([
   ['bytes', 'a'.repeat(60_000)],
   ['members', 'a,'.repeat(2_000)],
-])('ClientLimits: heads with many %s wait, then are refused, and no others', async (_, value) => {
+])('ClientLimits: delays and then rejects heads with many %s, without affecting other requests', async (_, value) => {
   const { ask, noted } = limited()
   const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))
   expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits'])
@@ -64,14 +64,14 @@ test.each([
   expect([outcomeOf(ask(CLIENT, value)), ...noted]).toEqual(['goes on', 'costly_heads'])
 })
 
-test('ClientLimits: an exempt address has none of the limits', () => {
+test('ClientLimits: no limit applies to an exempt address', () => {
   const { ask, crowding } = limited()
   crowding.add(EXEMPT)
   const asked = Array.from({ length: REQUESTS_MIN + 1 }, () => ask(EXEMPT, 'a'.repeat(60_000)))
   expect(new Set(asked.map(outcomeOf))).toEqual(new Set(['goes on']))
 })
 
-test('ClientLimits: a client that crowds the buffers waits until it has read', async () => {
+test('ClientLimits: delays a client that fills the buffer budget until it reads its responses', async () => {
   const { ask, crowding, noted } = limited()
   crowding.add(CLIENT)
   const first = ask(CLIENT)

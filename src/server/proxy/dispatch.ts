@@ -54,17 +54,17 @@ export interface DispatchOptions {
   readonly origins: OriginCheck
   readonly slowBodies: SlowBodies
   readonly counters: ConnectionCounters
-  /** Gets upgraded, TCP and TLS connections: a shutdown treats them alike. */
+  /** Tracks upgraded, TCP and TLS connections, which graceful shutdown treats alike. */
   readonly connections: DisappearedClients<ClientConnection>
   readonly open: OpenConnections
   readonly edge: () => EdgeSettings
-  /** Takes the request of a listener, and its connection. */
+  /** Takes over a listener's tunnel request and its connection. */
   readonly dialled: (request: Http1Request) => void
-  /** Responds to a request for the program. */
+  /** Serves a download of the Piko program. */
   readonly download: (asked: ClientRequest, target: string, client: Client) => void
-  /** The settings that hold now. */
+  /** Returns the current settings. */
   readonly config: () => ProxyConfig
-  /** Whether the node leaves: each response then closes its connection. */
+  /** Whether the node is draining, in which case each response closes its connection. */
   readonly isLeaving: () => boolean
 }
 
@@ -80,15 +80,15 @@ interface Exchange {
 }
 
 /**
- * Takes all that clients of the proxy port ask for to its exchange:
+ * Dispatches every request and connection on the proxy port to the right kind of exchange:
  *
  *     request ─▶ edge ─────────▶┐                 ┌▶ HttpExchange
  *     upgrade ─▶ edge ─▶ body ─▶┼▶ AccessControl ─┼▶ UpgradeExchange
  *     ClientHello ─────────────▶┤                 └▶ ConnectionExchange: TCP, TLS
  *     TCP port ────────────────▶┘
  *
- * After the edge, a request may have to wait for its client's limits (ClientLimits).
- * The edge refuses at once. All later refusals are sent and counted by the exchange.
+ * After the edge has parsed a request, per-client limits may delay it (ClientLimits). The edge
+ * sends its rejections immediately. All later rejections are sent and counted by the exchange.
  */
 export class Dispatch {
   private readonly options: DispatchOptions
@@ -110,7 +110,10 @@ export class Dispatch {
     this.decide(asked, request, (client, decision) => this.carryRequest(asked, client, decision))
   }
 
-  /** An HTTP/1.1 request for another protocol. If its upgrade does not count, it is a request. */
+  /**
+   * Handles an HTTP/1.1 upgrade request. If the upgrade cannot be honoured, it is handled as an
+   * ordinary request.
+   */
   upgrade(asked: Http1Request): void {
     const request = readEdgeRequest(asked.head, this.options.edge())
     const ordinary = (): void => this.request(asked)
@@ -135,8 +138,9 @@ export class Dispatch {
   }
 
   /**
-   * A TLS connection whose ClientHello is in the socket. If its host leads to no service with a
-   * certificate, it gets `otherwise`; without that, the result is false and the socket untouched.
+   * Handles a TLS connection whose ClientHello is buffered in the socket. If its host is not a TLS
+   * passthrough endpoint, it is rejected with `fallbackReply`. If that is undefined, returns false
+   * and leaves the socket untouched.
    */
   tls(socket: Socket, request: EdgeRequest, otherwise: LocalReply | undefined): boolean {
     const client = this.options.routes.clientOf(socket, request.fields)
@@ -148,12 +152,12 @@ export class Dispatch {
     return true
   }
 
-  /** A connection of a TCP port. Its client may have sent nothing yet. */
+  /** Handles a connection to a TCP port. The client may not have sent anything yet. */
   port(socket: Socket, port: TcpPort, current: PortLookup): void {
     const { routes, access } = this.options
     const request = portRequest(port)
     const peer = routes.clientOf(socket, request.fields)
-    // Only a PROXY header can name the client of a proxy here.
+    // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
     const client = { ...peer, isDoubtful: peer.isProxy && !hasProxiedPeer(socket) }
     this.carryBare(client, access.decidePort(request, client, port, current), 'tcp')
     socket.resume()
@@ -278,7 +282,10 @@ export class Dispatch {
     this.start(exchange, client, decision)
   }
 
-  /** What is admitted counts as open until its client is done. `exchange` is made in this turn. */
+  /**
+   * Builds the options for Attempts, and tracks an admitted request as open until its client is
+   * done. The caller must create the exchange in the same event-loop iteration.
+   */
   private attemptsOf(
     { namedAddress: clientAddress }: Client,
     decision: Decision,
@@ -307,15 +314,18 @@ export class Dispatch {
   }
 }
 
-/** A connection of a TCP port, as access control, metrics and logs see it. */
+/**
+ * Builds the synthetic request that represents a TCP port connection in access control, metrics and
+ * logs.
+ */
 function portRequest({ endpointId }: TcpPort): EdgeRequest {
   const place = { host: '', endpointId, isNamedByHost: false, target: '' }
   return { ...place, protocol: 'TCP', method: 'TCP', isTcp: true, body: 'none', fields: [] }
 }
 
 /**
- * Calls `goOn` with the decision, unless the request is over by then: the connection is closed, or
- * the rest of the request was malformed.
+ * Calls `onDecision` once the decision is made, unless the request has ended by then because the
+ * connection closed or the rest of the request was malformed.
  */
 async function onceDecided(
   asked: ClientRequest,
@@ -338,8 +348,9 @@ async function onceDecided(
 }
 
 /**
- * The target that an admitted TCP connection asks for, or the reason why it may not; undefined
- * without one. The node resolves no name: a token has to list the target as it is written.
+ * Parses and authorizes the target that an admitted TCP connection requests. Returns undefined if
+ * it requests none. The node does not resolve names, so the token must list the target exactly as
+ * requested.
  */
 function askedTarget(
   request: EdgeRequest,

@@ -5,7 +5,7 @@ import { EndpointMetrics } from './endpoint-metrics.ts'
 
 const MINUTE_MS = 60_000
 
-/** Metrics with so many places; `ask` is a number of requests for an endpoint. */
+/** Metrics with the given number of slots. `ask` records requests to an endpoint. */
 function measured(placesMax: number) {
   const metrics = new Metrics()
   const endpoints = new EndpointMetrics(metrics, placesMax)
@@ -17,7 +17,7 @@ function measured(placesMax: number) {
         endpoints.finished({ routeKey, status, durationMs: 7, cause, hadUpstream }, nowMs)
       }
     },
-    /** Requests by endpoint and class of status. */
+    /** Request counts by endpoint and status class. */
     requests: async (): Promise<Record<string, number>> => {
       const lines = (await metrics.text()).matchAll(
         /^piko_endpoint_requests_total\{endpoint="(.*)",status="(.*)"\} (\d+)$/gm,
@@ -30,7 +30,7 @@ function measured(placesMax: number) {
   }
 }
 
-test('EndpointMetrics: requests count by endpoint and status, errors by reason', async () => {
+test('EndpointMetrics: counts requests by endpoint and status, and errors by reason', async () => {
   const { ask, requests, text } = measured(2)
   ask('a', 2)
   ask('a', 1, { status: 504 })
@@ -41,14 +41,14 @@ test('EndpointMetrics: requests count by endpoint and status, errors by reason',
   expect(page).toContain('piko_endpoint_request_latency_seconds_bucket{endpoint="a",le="0.01"} 3\n')
 })
 
-test('EndpointMetrics: without a free place an endpoint counts as other', async () => {
+test('EndpointMetrics: counts an endpoint as "other" when no slot is free', async () => {
   const { ask, requests } = measured(1)
   ask('a')
   ask('b', 2)
   expect(await requests()).toEqual({ 'a 2xx': 1, 'other 2xx': 2 })
 })
 
-test('EndpointMetrics: a busier endpoint gets the place of the idlest', async () => {
+test('EndpointMetrics: a busier endpoint takes the slot of the least busy one', async () => {
   const { ask, requests, text } = measured(2)
   ask('busy', 10)
   ask('idle', 3)
@@ -58,7 +58,7 @@ test('EndpointMetrics: a busier endpoint gets the place of the idlest', async ()
   expect(await text()).not.toContain('idle')
 })
 
-test('EndpointMetrics: an endpoint keeps its place against one that is no busier', async () => {
+test('EndpointMetrics: an endpoint keeps its slot unless a candidate is busier', async () => {
   const { ask, requests } = measured(1)
   ask('a', 5)
   ask('b', 5)
@@ -66,13 +66,13 @@ test('EndpointMetrics: an endpoint keeps its place against one that is no busier
   expect(await requests()).toEqual({ 'a 2xx': 5, 'other 2xx': 6 })
 })
 
-test('EndpointMetrics: names that no upstream serves get no place', async () => {
+test('EndpointMetrics: endpoints without an upstream get no slot', async () => {
   const { ask, requests } = measured(10)
   for (let i = 0; i < 100; i++) ask(`made-up-${i}`, 1, { hadUpstream: false, status: 502 })
   expect(await requests()).toEqual({ 'other 5xx': 100 })
 })
 
-test('EndpointMetrics: churn replaces a tenth of the series a minute at most', async () => {
+test('EndpointMetrics: replaces at most a tenth of the series per minute under churn', async () => {
   const { ask, requests } = measured(20)
   let before = Object.keys(await requests())
   for (let minute = 0; minute < 10; minute++) {
@@ -88,7 +88,7 @@ test('EndpointMetrics: churn replaces a tenth of the series a minute at most', a
   }
 })
 
-test('EndpointMetrics: 0 places turn the metrics off', async () => {
+test('EndpointMetrics: 0 slots disables the metrics', async () => {
   const { ask, requests } = measured(0)
   ask('a')
   expect(await requests()).toEqual({})

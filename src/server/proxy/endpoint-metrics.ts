@@ -6,42 +6,53 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
 import { shownName } from '../tenants/route-key.ts'
 
-/** The label of all endpoints that have no series of their own. */
+/** The label shared by all endpoints that have no time series of their own. */
 const OTHER = 'other'
 
-/** How often endpoints with more requests take the place of others. */
+/** How often the tracked endpoints are re-ranked by request count. */
 const RANKING_MS = 60_000
 
-/** The share of the places that may change hands in one ranking: each change adds time series. */
+/**
+ * The fraction of slots that may be reassigned per ranking, since each change creates new time
+ * series.
+ */
 const REPLACED_SHARE = 0.1
 
-/** How many endpoints without series are counted between two rankings, for each place. */
+/** How many untracked endpoints are counted between rankings, per slot. */
 const CANDIDATES_PER_PLACE = 10
 
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
 
-/** The values of a finished request that are counted. */
+/** The attributes of a finished request that are recorded. */
 export interface EndpointRequest {
-  /** Undefined: the request was refused before it was routed. */
+  /** Undefined if the request was rejected before routing. */
   readonly routeKey: RouteKey | undefined
   readonly status: number
   readonly durationMs: number
   readonly cause: ErrorCause | undefined
-  /** Whether an upstream had the request. Clients can make up names that no upstream serves. */
+  /**
+   * Whether the request reached an upstream. Clients can request made-up endpoints that no upstream
+   * serves.
+   */
   readonly hadUpstream: boolean
 }
 
-/** Counters since the start, for histories of traffic. */
+/** Cumulative counters since startup, used for traffic history. */
 export interface TrafficTotals {
-  /** Requests by bucket of their latency (LATENCY_BUCKETS). */
+  /** Request counts by latency bucket (LATENCY_BUCKETS). */
   readonly latency: readonly number[]
-  /** Errors in the order of ERROR_CAUSES. */
+  /** Error counts, in the order of ERROR_CAUSES. */
   readonly errors: readonly number[]
-  /** The other requests, which got the whole response of a service, by STATUS_CLASSES. */
+  /**
+   * Counts of requests that got a complete response from a service, in the order of STATUS_CLASSES.
+   */
   readonly statuses: readonly number[]
 }
 
-/** Counts the whole responses of services. A status above 599 counts as 5xx (RFC 9110 §15). */
+/**
+ * Counts complete service responses by status class. A status above 599 counts as 5xx (RFC 9110
+ * §15).
+ */
 export class StatusCounts {
   private readonly counts = STATUS_CLASSES.map(() => 0)
 
@@ -62,18 +73,18 @@ interface Families {
 }
 
 /**
- * Requests, errors and latency of the endpoints with the most requests. The others share the label
- * `other`, so that the number of time series is bounded however many endpoints come and go:
+ * Request, error and latency metrics for the busiest endpoints. All others share the label `other`,
+ * which bounds cardinality however many endpoints come and go:
  *
- *     places      [ orders 912  users 340  a-preview 0 ]
- *     candidates  { search 77 }     once a minute: search takes the place of a-preview
+ *     slots       [ orders 912  users 340  a-preview 0 ]
+ *     candidates  { search 77 }     once a minute: search takes the slot of a-preview
  */
 export class EndpointMetrics {
   private readonly families: Families
   private readonly placesMax: number
   private readonly places = new Map<RouteKey, EndpointSeries>()
   private readonly other: EndpointSeries
-  /** Requests since the last ranking of endpoints that have no place. */
+  /** Request counts since the last ranking, for endpoints without a slot. */
   private readonly candidates = new Map<RouteKey, number>()
   private rankedMs = 0
 
@@ -82,17 +93,18 @@ export class EndpointMetrics {
     this.families = {
       requests: metrics.counterFamily(
         'piko_endpoint_requests_total',
-        'Requests of the endpoints with the most requests, by class of the status.',
+        'Requests to the busiest endpoints, by status class.',
         ['endpoint', 'status'],
       ),
       errors: metrics.counterFamily(
         'piko_endpoint_errors_total',
-        'Requests of these endpoints that did not get the whole response of a service, by reason.',
+        'Requests to the busiest endpoints that did not get a complete service response, by ' +
+          'reason.',
         ['endpoint', 'reason'],
       ),
       latency: metrics.histogramFamily(
         'piko_endpoint_request_latency_seconds',
-        'Request latency of these endpoints, up to the last byte of the response.',
+        'Request latency of the busiest endpoints, up to the last byte of the response.',
         { labelNames: ['endpoint'], bounds: LATENCY_BUCKETS },
       ),
     }
@@ -104,7 +116,7 @@ export class EndpointMetrics {
     this.seriesOf(request, nowMs).count(request)
   }
 
-  /** The counters of each endpoint that has metrics of its own. */
+  /** Yields the counters of each individually tracked endpoint. */
   *totals(): Generator<readonly [RouteKey, TrafficTotals]> {
     for (const [routeKey, series] of this.places) yield [routeKey, series.totals()]
   }
@@ -129,12 +141,13 @@ export class EndpointMetrics {
     return series
   }
 
-  /** Gives the places of the least busy endpoints to busier ones. */
+  /** Reassigns the slots of the least busy endpoints to busier ones. */
   private rank(nowMs: number): void {
     this.rankedMs = nowMs
     if (this.candidates.size > 0) this.replace()
     this.candidates.clear()
-    // Half of the past counts on: an endpoint does not lose its place in one quiet minute.
+    // Halve the counts instead of resetting them, so that one quiet minute does not cost an
+    // endpoint its slot.
     for (const series of this.places.values()) series.recent /= 2
   }
 
@@ -157,11 +170,11 @@ class EndpointSeries {
   private readonly families: Families
   private readonly label: string
   private readonly latency: Histogram
-  /** By the first digit of the status. */
+  /** Indexed by the first digit of the status. */
   private readonly requests: (Counter | undefined)[] = []
   private readonly errors = new Map<ErrorCause, number>()
   private readonly statuses = new StatusCounts()
-  /** Requests of late. */
+  /** An exponentially decayed request count. */
   recent = 0
 
   constructor(families: Families, label: string) {

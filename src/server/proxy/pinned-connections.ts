@@ -7,20 +7,20 @@ import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import type { ClientInfo } from '../edge/forwarded-head.ts'
 import type { UpstreamSource } from '../routing/attempts.ts'
 
-/** Whose connections may be bound to a login (`proxy.connection_auth`). */
+/** Which client connections may use connection-based authentication (`proxy.connection_auth`). */
 export type ConnectionAuth = 'direct' | 'always' | 'off'
 
-/** Tells whether a request is in flight on a client's connection. */
+/** Reports whether a client connection has a request in flight. */
 interface BusyConnections {
   isBusy(socket: Socket): boolean
 }
 
-/** The parts of a request that decide whether it takes part in a login. */
+/** The request attributes that determine whether its connection is pinned. */
 interface Candidate {
   readonly socket: Socket
   /**
-   * Whether a login may be bound to the connection. Not for upgrades, which have a connection to
-   * the service of their own, and not in HTTP/2, where requests of several users may share one.
+   * Whether the connection may be pinned. False for upgrades, which get a dedicated connection to
+   * the service, and for HTTP/2, where several users may share one connection.
    */
   readonly mayBind: boolean
   readonly fields: Readonly<Fields>
@@ -29,8 +29,8 @@ interface Candidate {
 }
 
 /**
- * The client connections that have begun a login which belongs to the connection (NTLM,
- * Negotiate). Connections without such a login are not stored here, and agents get no id of them.
+ * Tracks the client connections that have started connection-based authentication (NTLM,
+ * Negotiate). Other connections are not stored here, and no id for them is sent to agents.
  */
 export class PinnedConnections {
   private readonly connections: BusyConnections
@@ -52,7 +52,7 @@ export class PinnedConnections {
     this.policy = policy
   }
 
-  /** The request's part in a login; undefined for nearly all requests. */
+  /** Returns the request's pinning state, which is undefined for nearly all requests. */
   of({ socket, mayBind, fields, client, routeKey }: Candidate): PinnedRequest | undefined {
     if (this.policy === 'off') return undefined
     const known = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
@@ -64,7 +64,7 @@ export class PinnedConnections {
     return new PinnedRequest(routeKey, isBound ? (known ?? this.begin(socket)) : undefined)
   }
 
-  /** Whether the connection may carry requests of several users, as that of a proxy does. */
+  /** Whether the connection may carry requests from several users, as a proxy's does. */
   private isShared(fields: Readonly<Fields>, client: ClientInfo): boolean {
     return this.policy === 'direct' && (client.isProxy || isForwarded(fields))
   }

@@ -38,10 +38,10 @@ import { TlsPassthrough } from './tls-passthrough.ts'
 
 export interface ProxyPortOptions extends UploadMemory {
   readonly config: ProxyConfig
-  /** The port speaks TLS. */
+  /** Set if the port terminates TLS. */
   readonly security?: PortSecurity | undefined
   readonly upstreams: UpstreamSource
-  /** The host under which listeners register here; it may change with a reload. */
+  /** The host at which listeners register on this port. It can change on reload. */
   readonly agentHost: () => string | undefined
   readonly upstreamPort: Pick<UpstreamPort, 'takeOver' | 'download'>
   readonly choices: ListenerChoices
@@ -63,15 +63,15 @@ export interface ProxyPortOptions extends UploadMemory {
 }
 
 /**
- * The port that clients send requests to. It listens, applies the settings, and closes in order.
- * The requests go through its parts:
+ * The port that receives client requests. Handles listening, settings reloads and graceful
+ * shutdown. Requests flow through these components:
  *
  *     connection ─▶ ProxyProtocol ─▶ TlsPassthrough ─┬▶ ClientConnections ─┬▶ Dispatch
- *                                                    └── TLS of a service ─┤
+ *                                                    └── passthrough ──────┤
  *     TcpPorts ───▶ ProxyProtocol ─────────────────────────────────────────┘
  */
 export class ProxyPort {
-  /** Further ports with the limits of this one, each for one endpoint. */
+  /** Additional TCP ports, each for one endpoint. They share this port's limits. */
   readonly tcpPorts: TcpPorts
   private config: ProxyConfig
   private readonly options: ProxyPortOptions
@@ -154,12 +154,12 @@ export class ProxyPort {
     return boundPort(this.server)
   }
 
-  /** Takes a connection that another process has accepted, in place of `listen`. */
+  /** Serves a connection that another process has accepted. Used instead of `listen`. */
   adopt(socket: Socket): void {
     adoptConnection(this.server, socket)
   }
 
-  /** Applies changed settings to requests that come from now on. Connections stay open. */
+  /** Applies changed settings to new requests. Existing connections stay open. */
   reload(config: ProxyConfig): void {
     this.config = config
     this.edge = this.edgeSettings()
@@ -173,13 +173,13 @@ export class ProxyPort {
     this.tcpPorts.configure(config)
   }
 
-  /** Requests and upgraded connections in flight. */
+  /** The number of in-flight requests and upgraded connections. */
   get requestCount(): number {
     const { connections, passthrough, tcpPorts } = this
     return connections.requestCount + (passthrough?.connectionCount ?? 0) + tcpPorts.connectionCount
   }
 
-  /** Serves requests as before, but each response closes its connection. */
+  /** Keeps serving requests, but closes each connection after its response. */
   leave(): void {
     this.isLeaving = true
     this.connections.leave()
@@ -191,13 +191,13 @@ export class ProxyPort {
     this.connections.stay()
   }
 
-  /** Accepts no new connections. Resolves when all requests in flight have their responses. */
+  /** Stops accepting connections. Resolves once all in-flight requests have completed. */
   async drain(): Promise<void> {
     const { connections, server } = this
     this.leave()
     const { guard } = this.options
     connections.drain(() => guard.close())
-    // The server would wait for tunnels as well, which end later.
+    // Do not wait for the server's close event: it would also wait for tunnels, which close later.
     server.close()
     this.tcpPorts.close()
     this.spliced.start()
@@ -207,7 +207,7 @@ export class ProxyPort {
     for (const stop of this.stopsOfTicks) stop()
   }
 
-  /** Closes all connections at once. */
+  /** Closes all connections immediately. */
   destroy(): void {
     this.options.guard.close()
     this.connections.destroy()

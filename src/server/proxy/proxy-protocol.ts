@@ -7,20 +7,20 @@ import { peerAddress } from '../../net/socket/peer-address.ts'
 import { readProxiedClient } from '../../net/socket/proxied-client.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 
-/** How often the log repeats that a load balancer sends no header. */
+/** The minimum interval between warnings about a load balancer that sends no PROXY header. */
 const REPEAT_MS = 60_000
 
 export interface ProxyProtocolOptions {
   readonly trustedProxies: readonly string[]
-  /** How long a header may take, in milliseconds; 0 is no limit. */
+  /** The timeout for receiving the PROXY header. 0 disables it. */
   readonly headerMs: () => number
   readonly metrics: Metrics
   readonly logger: Logger
 }
 
 /**
- * Learns the clients of load balancers that say so by the PROXY protocol. Trusted ones have to
- * begin each connection with its header. From all others a header is a malformed request.
+ * Reads the client address from a load balancer's PROXY protocol header. Trusted proxies must start
+ * every connection with one. From any other peer, the header is treated as a malformed request.
  */
 export class ProxyProtocol {
   private readonly options: ProxyProtocolOptions
@@ -33,7 +33,8 @@ export class ProxyProtocol {
     this.trusted = new NetworkSet(options.trustedProxies)
     this.missing = options.metrics.counter(
       'piko_proxy_protocol_errors_total',
-      'Connections of trusted proxies that were closed: they began without a PROXY header.',
+      'Connections from trusted proxies that were closed because they did not start with a ' +
+        'PROXY header.',
     )
   }
 
@@ -41,7 +42,10 @@ export class ProxyProtocol {
     this.trusted = new NetworkSet(trustedProxies)
   }
 
-  /** Calls `next` with whether the socket now has the address of another client. */
+  /**
+   * Reads the PROXY header from a trusted peer. `isProxied` tells `next` whether the socket now
+   * reports a different client address.
+   */
   readonly introduce = (socket: Socket, next: (isProxied: boolean) => void): void => {
     const address = peerAddress(socket)
     if (!this.trusted.includes(address)) return next(false)

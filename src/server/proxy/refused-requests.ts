@@ -18,10 +18,10 @@ import type { MalformedRequest } from '../../net/edge/http1-connection.ts'
 import { violationResponse } from '../../net/edge/violation-response.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
 
-/** Each reason is logged at most this often. */
+/** The minimum interval between log lines for one reason. */
 const LOG_INTERVAL_MS = 10_000
 
-/** The limits that violations of requests exceed. */
+/** Maps HTTP parser violations to the limit they exceed. */
 const LIMITS: Partial<Record<HttpViolationCode, Limit>> = {
   'head-too-large': 'proxy.http.max_header_bytes',
   'too-many-fields': 'proxy.http.max_headers',
@@ -29,7 +29,7 @@ const LIMITS: Partial<Record<HttpViolationCode, Limit>> = {
   'trailers-too-large': 'proxy.http.max_header_bytes',
 }
 
-/** The status and the reason of a refusal. */
+/** A rejection's status and reason. */
 export type Refusal = Pick<LocalReply, 'status' | 'error'>
 
 export interface RefusedRequestsOptions {
@@ -42,8 +42,8 @@ export interface RefusedRequestsOptions {
 }
 
 /**
- * Counts the requests that were refused before they were routed, by reason, and logs each reason
- * now and then with the client's address. The reasons are texts of this program, so they are few.
+ * Counts requests rejected before routing, by reason, and logs each reason with the client IP at a
+ * limited rate. Reasons are fixed strings from this program, so cardinality stays low.
  */
 export class RefusedRequests {
   private readonly options: RefusedRequestsOptions
@@ -54,12 +54,12 @@ export class RefusedRequests {
     this.options = options
     this.counters = options.metrics.counterFamily(
       'piko_proxy_refused_requests_total',
-      'Requests that were refused before they were routed, by reason.',
+      'Requests rejected before routing, by reason.',
       ['reason'],
     )
   }
 
-  /** Counts a request whose head could be read, and which is refused. */
+  /** Records a rejected request whose head could be parsed. */
   request(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
     const { telemetry, exceeded, proxies } = this.options
     const address = proxies.clientOf(socket, head.fields).namedAddress
@@ -80,8 +80,8 @@ export class RefusedRequests {
   }
 
   /**
-   * The response to a request that is not HTTP, or too large; undefined when the client has sent
-   * too many of them.
+   * Records a malformed or oversized request and returns its reply. Returns undefined if the client
+   * has sent too many of them.
    */
   malformed({ socket, violation, head }: MalformedRequest): LocalReply | undefined {
     const { exceeded, guard } = this.options
@@ -98,7 +98,7 @@ export class RefusedRequests {
     return guard.sentMalformed(socket) ? undefined : reply
   }
 
-  /** The response to a head that did not arrive in time. */
+  /** Records a head timeout and returns its reply. */
   late(socket: Socket): LocalReply {
     const address = peerAddress(socket)
     this.options.exceeded.note('proxy.http.read_header_timeout', address)
@@ -106,19 +106,22 @@ export class RefusedRequests {
     return ERROR_REPLIES.requestTimeout
   }
 
-  /** Counts an HTTP/2 request or connection that the core refused. None of them leads to a ban. */
+  /**
+   * Records an HTTP/2 request or connection that ServerConnection rejected. These never lead to a
+   * ban.
+   */
   http2(socket: Socket, { kind, detail }: Pick<Cause, 'kind' | 'detail'>): void {
     const address = peerAddress(socket)
     if (kind === 'head-too-large') {
       this.options.exceeded.note('proxy.http.max_header_bytes', address)
       this.count(violationResponse(kind).error, address, false)
     } else {
-      // The detail of a broken frame may have numbers in it.
+      // Use a fixed reason for frame errors, since their details may contain numbers.
       this.count(kind === 'malformed' ? detail : 'malformed http/2 frames', address, true)
     }
   }
 
-  /** An exceeded limit is logged by ExceededLimits, and not a second time here. */
+  /** `shouldLog` is false for exceeded limits, which ExceededLimits already logs. */
   private count(reason: string, address: string, isLogged: boolean): void {
     const counter = this.counters.with(reason)
     counter.inc()

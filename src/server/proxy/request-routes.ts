@@ -18,14 +18,14 @@ type Allowed = Extract<Decision, { readonly check: unknown }>
 type RouteSettings = Pick<ProxyConfig, 'forwarded'>
 
 export interface RequestRoutesOptions {
-  /** Of the port. */
+  /** The proxy port's own scheme. */
   readonly scheme: 'http' | 'https'
   readonly proxies: TrustedProxies
   readonly pins: PinnedConnections
   readonly choices: ListenerChoices
 }
 
-/** Finds out who sent a request, and makes its route: where it goes, and with which head. */
+/** Identifies a request's client and builds its route: the destination and the head to forward. */
 export class RequestRoutes {
   private readonly options: RequestRoutesOptions
   private forwarded: ProxyConfig['forwarded']
@@ -47,7 +47,7 @@ export class RequestRoutes {
     return { socket, address, scheme, isProxy, forwarded, namedAddress, isDoubtful, isSecure }
   }
 
-  /** `upgrade` is the protocol that the request asks for. */
+  /** Builds the route for an admitted request. `upgrade` is the protocol it requests, if any. */
   of(client: Client, allowed: Allowed, upgrade: string | undefined): Route {
     const { pins, choices } = this.options
     const { request, routeKey, check, rate } = allowed
@@ -85,7 +85,10 @@ export class RequestRoutes {
   }
 }
 
-/** Only those who may send the other X-Forwarded-* fields may name a host or an outer prefix. */
+/**
+ * Builds the forwarded hosts and prefix. Only clients trusted with the other X-Forwarded-* headers
+ * may supply a host or an outer prefix.
+ */
 function toldPlace({ host, fields }: EdgeRequest, client: Client, mount: Mount): ToldPlace {
   const isTrusted = client.isProxy || client.forwarded === 'trust'
   const sent = (name: string): string | undefined =>
@@ -100,7 +103,10 @@ function stripped(request: EdgeRequest, { target }: Mount, { prefix }: ToldPlace
   return { ...request, target, fields, vouched }
 }
 
-/** Filters see the response with the cookie or the session id that leads back to its listener. */
+/**
+ * Builds the response header hook. The affinity cookie or session tag is added first, so that
+ * filters see it.
+ */
 function responseHookOf(
   { check }: Allowed,
   choice: ListenerChoice | undefined,

@@ -11,34 +11,37 @@ import { callerName } from '../edge/edge-request.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
 import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-metrics.ts'
 
-/** The bytes and the time that a request has used so far, as the access log counts them. */
+/** A request's byte counts and duration so far, as reported in the access log. */
 export interface RequestUse {
-  /** With the head. */
+  /** Includes the request head. */
   readonly requestBytes: number
   readonly responseBytes: number
   readonly durationMs: number
 }
 
-/** A feature that hears of the requests and connections of the proxy port. */
+/** Lets a feature observe the proxy port's requests and connections. */
 export interface RequestWatcher {
-  /** While it is false, nothing is called. A field and no getter: each request reads it. */
+  /**
+   * No callback runs while this is false. It is a plain property rather than a getter because every
+   * request reads it.
+   */
   readonly isActive: boolean
-  /** A request or connection is over. */
+  /** Called when a request or connection has finished. */
   finished(outcome: Outcome, use: RequestUse, nowMs: number): void
-  /** The client has a connection (status 101), which ends with `finished`. */
+  /** Called when a connection is established (status 101). `finished` follows when it closes. */
   connected?(outcome: Outcome, useSoFar: () => RequestUse): void
-  /** A request begins; undefined: its bodies are of no interest. */
+  /** Called when a request starts. Returns undefined if its bodies need not be observed. */
   bodyObserver?(request: Outcome['request']): BodyObserver | undefined
 }
 
 export interface RequestTelemetryOptions {
   readonly metrics: Metrics
   readonly accessLog: AccessLog
-  /** How many endpoints have metrics of their own. */
+  /** The number of endpoints that get their own metrics. */
   readonly endpointMetricsMax: number
 }
 
-/** Counts requests in the metrics, writes the access log, and tells the watchers. */
+/** Records request metrics, writes the access log, and notifies the watchers. */
 export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
   private readonly errors: ReadonlyMap<ErrorCause, Counter>
@@ -52,14 +55,14 @@ export class RequestTelemetry implements RequestObserver {
     this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
     const errors = metrics.counterFamily(
       'piko_proxy_errors_total',
-      'Requests that did not get the whole response of a service, by reason.',
+      'Requests that did not get a complete service response, by reason.',
       ['reason'],
     )
-    // All from the start: the first error is an increase, not a new time series.
+    // Initialize every series to 0, so that the first error shows up as an increase.
     this.errors = new Map(ERROR_CAUSES.map((cause) => [cause, errors.with(cause)]))
     const protocols = metrics.counterFamily(
       'piko_proxy_protocol_requests_total',
-      'Total requests, by the protocol of the client.',
+      'Total requests, by client protocol.',
       ['proto'],
     )
     this.protocols = {
@@ -77,12 +80,12 @@ export class RequestTelemetry implements RequestObserver {
     this.watchers.push(watcher)
   }
 
-  /** Applies to requests that end from now on. */
+  /** Applies to requests that finish from now on. */
   configure(accessLog: AccessLogOptions): void {
     this.accessLog.configure(accessLog)
   }
 
-  /** The counters of all requests. */
+  /** Returns the counters for all requests combined. */
   totals(): TrafficTotals {
     const histograms = [...this.counters.latencies()]
     const sumAt = (i: number) => histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)
@@ -93,12 +96,12 @@ export class RequestTelemetry implements RequestObserver {
     }
   }
 
-  /** The counters of each endpoint that has metrics of its own. */
+  /** Returns the counters of each individually tracked endpoint. */
   endpointTotals(): Iterable<readonly [RouteKey, TrafficTotals]> {
     return this.endpoints.totals()
   }
 
-  /** A request has arrived. Returns the time, for `finished`. */
+  /** Records the start of a request. Returns the start time to pass to `finished`. */
   started(): number {
     this.counters.started()
     return performance.now()
@@ -111,7 +114,7 @@ export class RequestTelemetry implements RequestObserver {
     }
   }
 
-  /** The observer of the first watcher that has one for the request. */
+  /** Returns the body observer of the first watcher that provides one. */
   bodyObserver(request: Outcome['request']): BodyObserver | undefined {
     let observer: BodyObserver | undefined
     for (const watcher of this.watchers) {
@@ -120,7 +123,7 @@ export class RequestTelemetry implements RequestObserver {
     return observer
   }
 
-  /** The request is over. Called once for each request. */
+  /** Records the end of a request. Called exactly once per request. */
   finished(startedMs: number, outcome: Outcome): void {
     const nowMs = performance.now()
     const durationMs = nowMs - startedMs
@@ -166,7 +169,7 @@ export class RequestTelemetry implements RequestObserver {
 
 function useOf({ request, requestBytes, responseBytes }: Outcome, durationMs: number): RequestUse {
   const { method, target, fields } = request
-  // A connection that begins without a request has no target.
+  // Raw TCP and TLS connections have an empty target and no head.
   const headBytes = target === '' ? 0 : requestHeadBytes(method, target, fields)
   return { requestBytes: headBytes + requestBytes, responseBytes, durationMs }
 }

@@ -20,7 +20,7 @@ import { keylessRules, unreachedAccessRules } from '../access/rules/rule-advice.
 import { proxyLoginSection } from '../access/login-settings.ts'
 import { tcpPortRangeSetting, tcpPortsSetting } from './tcp-port-settings.ts'
 
-/** The fields that agents read in a head, less those that Piko adds. */
+/** The number of headers that agents accept in a head, minus those that Piko adds. */
 const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
 
 export const proxySection = section(
@@ -33,39 +33,39 @@ export const proxySection = section(
     }),
     advertiseAddr: address({
       ifEmpty: 'harmless',
-      help: 'Address of the port in the status of the cluster. Inferred when empty.',
+      help: 'Proxy address to advertise in the cluster status. Inferred if empty.',
     }),
     redirectAddr: address({
       ifEmpty: 'harmless',
       help:
-        'Address of a port for plain HTTP, such as :80. It responds to the challenges of acme ' +
-        '(HTTP-01), and redirects all other requests to https and the port of public_url.',
+        'Address of a plain HTTP port, such as :80. It answers ACME HTTP-01 challenges and ' +
+          'redirects all other requests to HTTPS, on the port of public_url.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
       reload: 'workers',
       help:
-        'URL at which clients reach the proxy ports, such as https://*.piko.example.com, where ' +
-        'the endpoint takes the place of the asterisk. Agents show their users the URL of each ' +
-        'endpoint.',
+        'Public URL of the proxy ports, such as https://*.piko.example.com, where the ' +
+          "asterisk stands for the endpoint. Agents use it to show each endpoint's URL.",
     }),
     timeoutMs: duration({
       basic: true,
       default: `${NODE_TIMEOUT_MS}ms`,
       reload: true,
       help:
-        'How long an upstream may take to begin its response; the client then gets a 504. Counts ' +
-        'from the last byte of the request that left for the upstream. At the default value, a ' +
-        'grpc-timeout of up to 1h extends it. Responses that have begun, upgraded connections ' +
-        'and TCP connections have no limit. 0 turns it off.',
+        'How long to wait for an upstream to start its response before returning a 504. ' +
+          'Measured from the last request byte sent to the upstream. If left at the default, a ' +
+          'grpc-timeout header can extend it up to 1h. It does not apply to responses that ' +
+          'have started, upgraded connections or TCP connections. 0 disables the timeout.',
     }),
     holdMs: duration({
       default: '2s',
       max: '1m',
       reload: 'workers',
       help:
-        'How long a request waits for an endpoint that lost its last upstream within this time. ' +
-        'At most 256 requests wait for an endpoint, and 4096 in all. 0 turns it off.',
+        'How long to hold a request for an endpoint that lost its last upstream within this ' +
+          'period, in case it reconnects. At most 256 requests are held per endpoint, and 4096 ' +
+          'in total. 0 disables holding.',
     }),
     affinity: affinitySetting,
     routes: routesSetting,
@@ -73,25 +73,26 @@ export const proxySection = section(
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Addresses or networks (10.0.0.0/8) of load balancers in front of Piko. Their headers ' +
-        'about the client (X-Forwarded-*, X-Real-IP, Forwarded, …) reach services; see forwarded.',
+        'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of Piko. Their ' +
+          'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
+          'services; see forwarded.',
     }),
     trustedHops: trustedHopsField,
     proxyProtocol: flag({
       reload: 'workers',
       help:
-        'Whether the load balancers in trusted_proxies begin each connection with a header of ' +
-        'the PROXY protocol (version 1 or 2), from which Piko learns the client. Connections of ' +
-        'theirs without one are closed; from other addresses a header is a malformed request. ' +
-        'The admin port takes their connections with or without one, for health checks.',
+        'Whether the load balancers in trusted_proxies start each connection with a PROXY ' +
+          'protocol header (version 1 or 2) that identifies the client. Their connections are ' +
+          'closed if the header is missing. From other addresses, the header is treated as a ' +
+          'malformed request. The admin port accepts their connections with or without it, for ' +
+          'health checks.',
     }),
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,
       help:
-        'Which headers about the client (X-Forwarded-* and the like) reach services from clients ' +
-        'that are not in trusted_proxies. replace: none. append: X-Forwarded-For, with the ' +
-        "client's address at its end, as in the Go Piko. trust: all, as from a trusted " +
-        'proxy.',
+        'Which client identity headers (X-Forwarded-* and similar) are passed to services ' +
+          'from clients outside trusted_proxies. replace: none. append: X-Forwarded-For, with ' +
+          'the client IP appended, as in the Go Piko. trust: all, as for a trusted proxy.',
     }),
     hosts: hostRules,
     tcpPorts: tcpPortsSetting,
@@ -101,42 +102,43 @@ export const proxySection = section(
       default: true,
       reload: true,
       help:
-        'Whether x-piko-endpoint names the endpoint of a request, before its host. Turned off, ' +
-        'only hosts do. TCP connections name their endpoint in the path in any case.',
+        "Whether the x-piko-endpoint header selects a request's endpoint, overriding the " +
+          'host. If disabled, only the host does. TCP connections always specify their ' +
+          'endpoint in the path.',
     }),
     allowedOrigins: allowedOrigins('open TCP connections here'),
     connectionAuth: choice(['direct', 'always', 'off'], {
       reload: true,
       help:
-        'Logins that belong to a connection (NTLM, Negotiate). direct: the login of a client ' +
-        'that connects directly stays with its connection; a client behind a proxy logs in again ' +
-        'with each request. always: also for clients behind trusted_proxies, if each of them has ' +
-        'its own connection. off: nodes do not handle such logins; agents of the Go Piko ' +
-        'then share them between clients.',
+        'Handling of connection-based authentication (NTLM, Negotiate). direct: a directly ' +
+          'connected client stays logged in for its connection, while a client behind a proxy ' +
+          'logs in again on each request. always: also keep the login for clients behind ' +
+          'trusted_proxies, which requires a separate connection per client. off: no special ' +
+          'handling; Go Piko agents then share logins between clients.',
     }),
     tls: proxyTlsSection(
       unusedClientTlsSection(
-        'nodes send requests to each other over the gossip port, and cluster.secret encrypts that',
+        'nodes forward requests to each other over the gossip port, encrypted with cluster.secret',
       ),
     ),
     auth: authSection,
     access: accessSetting,
     links: flag({
       help:
-        'Whether browsers may open an endpoint with a link that expires (piko token create ' +
-        '--link), wherever a token would admit them. It needs keys in auth.',
+        'Whether browsers may open an endpoint with an expiring share link (piko token ' +
+          'create --link) wherever a token would grant access. Requires keys in auth.',
     }),
     login: proxyLoginSection,
     forward: section(
-      { tls: clientTlsSection('a forward server') },
-      { reload: true, help: 'Connections to the forward_url of all rules that allow forward.' },
+      { tls: clientTlsSection('a forward auth server') },
+      { reload: true, help: 'Settings for connections to the forward_url of every rule that allows forward.' },
     ),
     errorDetail: flag({
       reload: true,
       help:
-        'Tells clients why a service gave no response: "reason" beside "error" in the JSON, such ' +
-        'as "dial tcp 10.0.0.7:3000: connection refused". It shows internal addresses; the ' +
-        'access log has the reason in any case.',
+        'Whether to tell clients why a service did not respond, in a "reason" property next ' +
+          'to "error" in the JSON, such as "dial tcp 10.0.0.7:3000: connection refused". This ' +
+          'exposes internal addresses. The access log always includes the reason.',
     }),
     accessLog: accessLogSection,
     endpointMetrics: integer({
@@ -144,8 +146,8 @@ export const proxySection = section(
       max: 10_000,
       reload: 'workers',
       help:
-        'How many endpoints have metrics of their own (piko_endpoint_*): those with the most ' +
-        'requests. The others are counted as the endpoint "other". 0 turns these metrics off.',
+        'Number of endpoints that get their own metrics (piko_endpoint_*), chosen by request ' +
+          'count. The rest are counted under the endpoint "other". 0 disables these metrics.',
     }),
     limits: section(
       {
@@ -154,10 +156,10 @@ export const proxySection = section(
           default: '10s',
           reload: true,
           help:
-            'How long an address gets no response after one of its TCP connections was ended ' +
-            'for a flood of frames that carry nothing, after a head without an end, after more ' +
-            'than 20 heads within a second that were too large or not HTTP, or after more than ' +
-            '100 bad tokens; up to eight times as long when the flood goes on. 0 turns it off.',
+            'How long an address is banned (gets no response) after it floods a TCP ' +
+              'connection with empty frames, sends a request head that never ends, sends more ' +
+              'than 20 oversized or non-HTTP heads within a second, or sends more than 100 bad ' +
+              'tokens. The ban grows up to eightfold if the flood continues. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients. Trusted proxies are exempt.' },
@@ -167,56 +169,57 @@ export const proxySection = section(
         default: '30s',
         reload: true,
         help:
-          'How long a client may pause in the middle of a request’s body before the response ' +
-          'has begun; it then gets a 408. Time in which the upstream takes no bytes does not ' +
-          'count. 0 turns it off.',
+          'How long a client may pause while sending a request body, before the response has ' +
+            'started. It then gets a 408. Time spent waiting for the upstream to read does not ' +
+            'count. 0 disables the timeout.',
       }),
       readHeaderTimeoutMs: duration({
         default: '10s',
         reload: true,
         help:
-          'How long a client may take to send the head of a request. The TLS handshake has as ' +
-          'long, by the value at the start of the process.',
+          'How long a client may take to send the request headers. Also limits the TLS ' +
+            'handshake, using the value at process startup.',
       }),
       writeTimeoutMs: duration({
         default: '5m',
         reload: true,
         help:
-          'How long a client may read nothing of a response that waits for it; its connection is ' +
-          'then closed. 0 turns it off.',
+          'How long a client may go without reading a pending response before its connection ' +
+            'is closed. 0 disables the timeout.',
       }),
       halfCloseTimeoutMs: duration({
         default: '10s',
         reload: true,
         help:
-          'How long a client that ended its side of the connection after its request waits for ' +
-          'bytes of the response; it then counts as gone, since a client that closed the ' +
-          'connection may look the same. 0 turns it off.',
+          'How long to keep a connection without response data after the client has ' +
+            'half-closed it. The client is then treated as disconnected, since a half-close ' +
+            'can look the same as a full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
         reload: true,
-        help: 'How long a connection may wait for its next request.',
+        help: 'How long an idle keep-alive connection stays open.',
       }),
       maxHeaderBytes: bytes({
         default: 65_536,
         min: 1_024,
         reload: 'workers',
-        help: 'Largest head of a request or a response; a larger request gets a 431.',
+        help: 'Maximum size of a request or response head. A larger request gets a 431.',
       }),
       maxHeaders: integer({
         default: RECEIVED_FIELDS_MAX,
         min: 1,
         max: RECEIVED_FIELDS_MAX,
         reload: 'workers',
-        help: 'Headers of a request; one with more gets a 431.',
+        help: 'Maximum number of request headers. A request with more gets a 431.',
       }),
       minBodyRate: bytes({
         default: 0,
         reload: true,
         help:
-          'Lowest rate of a request’s body in bytes per second, measured over half a minute ' +
-          'until the response has begun; a slower one gets a 408. 0 is no limit.',
+          'Minimum request body rate in bytes per second, averaged over 30 seconds and ' +
+            'enforced until the response starts. A slower request gets a 408. 0 disables the ' +
+            'limit.',
       }),
     }),
     http2: section(
@@ -225,37 +228,38 @@ export const proxySection = section(
           default: true,
           reload: 'workers',
           help:
-            'Whether clients may use HTTP/2, which gRPC needs: over TLS by ALPN, else with prior ' +
-            'knowledge (h2c).',
+            'Whether clients may use HTTP/2, which gRPC requires. Negotiated by ALPN over ' +
+              'TLS, and by prior knowledge (h2c) otherwise.',
         }),
         maxConcurrentStreams: integer({
           default: 250,
           min: 1,
           max: 100_000,
           reload: 'workers',
-          help: 'Requests in flight at once on one connection.',
+          help: 'Maximum concurrent requests per connection.',
         }),
         maxResets: integer({
           default: 500,
           min: 1,
           reload: true,
           help:
-            'Requests that a client may cancel within a second on one connection; the connection ' +
-            'of one that cancels more is closed, and its address banned as for a flood.',
+            'Maximum stream resets per second on one connection. If a client exceeds it, the ' +
+              'connection is closed and its address is banned as for a flood.',
         }),
         websocket: flag({
           default: false,
           reload: 'workers',
           help:
-            'Whether WebSockets may share the connection of other requests (RFC 8441). Browsers ' +
-            'then do so; without it they open a connection for each.',
+            'Whether to allow WebSockets over HTTP/2 (RFC 8441). Browsers then share one ' +
+              'connection between WebSockets and other requests, instead of opening one per ' +
+              'WebSocket.',
         }),
       },
-      { help: 'HTTP/2. The limits in proxy.http hold as well.' },
+      { help: 'HTTP/2 settings. The limits in proxy.http also apply.' },
     ),
   },
   {
-    help: 'The port that clients send their requests to.',
+    help: 'The port that receives client requests.',
     *advise({ hosts, affinity, routes, access }) {
       yield* unreachedAccessRules(access)
       yield* unreachableRules(hosts)
@@ -265,7 +269,7 @@ export const proxySection = section(
       yield* clashingRules(hosts)
       if (!isAuthEnabled(auth)) yield* keylessRules(access)
       if (links && !isAuthEnabled(auth)) {
-        yield { at: 'links', text: 'links: missing keys in proxy.auth that verify them' }
+        yield { at: 'links', text: 'links: missing keys in proxy.auth to verify them with' }
       }
       if (proxyProtocol && trustedProxies.length === 0) {
         yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }

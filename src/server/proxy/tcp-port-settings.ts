@@ -4,10 +4,13 @@ import { address, text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import { networks } from '../../net/limits/settings.ts'
 
-/** The numbers that a range may have. */
+/** The maximum number of ports in the range. */
 export const RANGE_SIZE_MAX = 10_000
 
-/** The ports of the file, and those of the range that are open at once. Each takes a descriptor. */
+/**
+ * The limit on configured ports, and on simultaneously open ports in the range. Each uses a file
+ * descriptor.
+ */
 export const TCP_PORTS_MAX = 1_000
 
 export const PUBLIC_WITH_NETWORKS = 'public admits everybody: use it or networks, not both'
@@ -15,16 +18,16 @@ export const PUBLIC_WITH_NETWORKS = 'public admits everybody: use it or networks
 const portSection = section(
   {
     bindAddr: address({ required: true, help: 'Address that clients connect to, such as :5432.' }),
-    endpoint: text({ required: true, help: 'The endpoint that gets the connections.' }),
+    endpoint: text({ required: true, help: 'Endpoint that receives the connections.' }),
     tenant: text({
       ifEmpty: 'refused',
-      help: 'The tenant of the endpoint, from upstream.tenants.',
+      help: 'Tenant that owns the endpoint, from upstream.tenants.',
     }),
     networks: networks({
       ifEmpty: 'refused',
-      help: 'Addresses or networks (10.0.0.0/8) that may connect, without a token.',
+      help: 'Addresses or CIDR ranges (10.0.0.0/8) that may connect without a token.',
     }),
-    public: flag({ help: 'Whether everybody may connect, without a token.' }),
+    public: flag({ help: 'Whether anyone may connect without a token.' }),
   },
   {
     *check({ endpoint, tenant, networks: listed, public: isPublic }) {
@@ -41,19 +44,19 @@ export const tcpPortsSetting = items(portSection, {
   reload: true,
   called: { noun: 'endpoint', by: 'endpoint' },
   help:
-    'TCP ports that each lead to one endpoint, for clients such as ssh and psql. If the endpoint ' +
-    'needs a token, the port needs networks or public.',
+    'TCP ports that each forward to one endpoint, for clients such as ssh and psql. If the ' +
+      'endpoint requires a token, the port must set networks or public.',
 })
 
 /** `proxy.tcp_port_range` */
 export const tcpPortRangeSetting = text({
   ifEmpty: 'harmless',
   reload: true,
-  allowed: `the first and the last of at most ${RANGE_SIZE_MAX} ports: 20000-20999`,
-  check: (range) => (range === '' || rangeOf(range) ? undefined : 'not a range of ports'),
+  allowed: `a range of at most ${RANGE_SIZE_MAX} ports, such as 20000-20999`,
+  check: (range) => (range === '' || rangeOf(range) ? undefined : 'not a port range'),
   help:
-    'The ports that "piko admin port open" gives out, at the host of bind_addr. Give all nodes ' +
-    'the same range.',
+    'Range from which "piko admin port open" allocates ports, on the host of bind_addr. Use ' +
+      'the same range on all nodes.',
 })
 
 export interface TcpPortSettings {
@@ -61,7 +64,7 @@ export interface TcpPortSettings {
   readonly tcpPortRange: string
 }
 
-/** Undefined without a valid range. */
+/** Parses `first-last`. Returns undefined if the range is invalid. */
 export function rangeOf(range: string): { first: number; last: number } | undefined {
   const [, first = 0, last = 0] = /^(\d{1,5})-(\d{1,5})$/.exec(range)?.map(Number) ?? []
   const isValid = first > 0 && first <= last && last <= 65_535 && last - first < RANGE_SIZE_MAX
@@ -73,7 +76,7 @@ export function isInRange(range: string, port: number): boolean {
   return port >= first && port <= last
 }
 
-/** Too many ports, and ports whose tenant does not exist. */
+/** Reports too many ports, and ports whose tenant does not exist. */
 export function* tcpPortMistakes(
   { tcpPorts }: TcpPortSettings,
   tenants: readonly { readonly id: string }[],

@@ -7,7 +7,7 @@ import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { namesClients, type PortLookup, type TcpPort } from '../access/tcp-port.ts'
 import { isInRange, type TcpPortSettings } from './tcp-port-settings.ts'
 
-/** How often a port that could not be bound is tried again, and one that has ended is closed. */
+/** How often to retry ports that failed to bind, and to close expired ones. */
 const CHECK_MS = 1_000
 
 interface Settings extends TcpPortSettings {
@@ -16,50 +16,56 @@ interface Settings extends TcpPortSettings {
 }
 
 export interface TcpPortsOptions {
-  /** Applies the limits of the proxy port, and calls `next` if this process serves the socket. */
+  /** Applies the proxy port's limits, and calls `next` if this process serves the socket. */
   readonly admit: (socket: Socket, name: string, next: () => void) => void
   readonly carry: (socket: Socket, port: TcpPort, current: PortLookup) => void
-  /** Open connections have to be judged again. */
+  /** Called when open connections must be re-evaluated. */
   readonly changed: () => void
 }
 
-/** A port of this node, as operators see it. */
+/** One of this node's TCP ports, as listed for operators. */
 export interface ListedPort {
   readonly port: TcpPort
   readonly number: number
   readonly isFixed: boolean
-  /** Why this node does not listen on it. */
+  /** Why this node is not listening on the port. */
   readonly failure: string | undefined
 }
 
 interface Listener {
   readonly server: Server
-  /** Resolves when the last attempt to listen is over. */
+  /** Resolves when the latest attempt to listen has finished. */
   tried: Promise<void>
   failure: string | undefined
 }
 
-const OUTSIDE = 'it is outside of proxy.tcp_port_range of this node'
+const OUTSIDE = "it is outside this node's proxy.tcp_port_range"
 
 /**
- * The TCP ports of a node: those of the file, and those that operators have opened in the range.
- * Every process knows them under the same names. Only the primary process listens, and it hands a
- * connection to a worker together with the name of its port.
+ * A node's TCP ports: those in the config file, and those that operators have opened in the range.
+ * Every process knows them by the same names. Only the primary process listens. It hands each
+ * connection to a worker along with the port's name.
  */
 export class TcpPorts {
   private readonly options: TcpPortsOptions
-  /** The range is at the host where the proxy port listens, which no reload changes. */
+  /** Ports in the range bind to the proxy port's host, which cannot change on reload. */
   private readonly host: string
   private range = ''
-  /** The proxy port asks for client certificates, which a port must not get around unasked. */
+  /**
+   * True if the proxy port requires mTLS. A TCP port may bypass that only by explicitly setting
+   * `networks` or `public`.
+   */
   private needsCertificates = false
-  /** By address and endpoint: a connection never follows its port to another endpoint. */
+  /**
+   * The configured ports, keyed by address and endpoint, so that an open connection never carries
+   * over when its port is reassigned to another endpoint.
+   */
   private fixed = new Map<string, TcpPort & { readonly address: HostPort }>()
-  /** By number. */
+  /** The ports opened at run time, by port number. */
   private readonly opened = new Map<string, TcpPort>()
   private readonly listeners = new Map<string, Listener>()
   private readonly sockets = new Set<Socket>()
-  /** Set while the ports listen. */
+  /** Set while listening. */
   private timer: NodeJS.Timeout | undefined
   private readonly followSoon = oncePerMicrotask(() => this.follow())
 
@@ -85,14 +91,14 @@ export class TcpPorts {
     this.changed()
   }
 
-  /** Opens a port of the range; undefined closes it. */
+  /** Opens a port in the range, or closes it if `port` is undefined. */
   set(number: number, port: TcpPort | undefined): void {
     if (port === undefined) this.opened.delete(String(number))
     else this.opened.set(String(number), port)
     this.changed()
   }
 
-  /** The ports that have not ended. */
+  /** Lists the ports that have not expired. */
   list(): ListedPort[] {
     const fixed = Array.from(this.fixed, ([name, port]) => {
       const { server, failure } = this.listeners.get(name) ?? {}
@@ -109,19 +115,19 @@ export class TcpPorts {
     return [...fixed, ...opened].toSorted((a, b) => a.number - b.number)
   }
 
-  /** Listens from now on. A port that cannot be bound has a `failure`, and is tried again. */
+  /** Starts listening. A port that fails to bind gets a `failure` and is retried. */
   async listen(): Promise<void> {
     this.timer = setInterval(() => this.follow(), CHECK_MS).unref()
     await this.settled()
   }
 
-  /** Resolves when each port listens, or has a `failure`. */
+  /** Resolves once every port is listening or has a `failure`. */
   async settled(): Promise<void> {
     this.follow()
     await Promise.all(Array.from(this.listeners.values(), async ({ tried }) => tried))
   }
 
-  /** Takes a connection of the port with this name, which another process may have accepted. */
+  /** Serves a connection to the named port. Another process may have accepted it. */
   accept(socket: Socket, name: string): void {
     socket.allowHalfOpen = true
     this.options.admit(socket, name, (): void => {
@@ -133,14 +139,14 @@ export class TcpPorts {
     })
   }
 
-  /** Accepts no more connections. */
+  /** Stops accepting connections. */
   close(): void {
     clearInterval(this.timer)
     this.timer = undefined
     for (const name of this.listeners.keys()) this.unbind(name)
   }
 
-  /** Resets all connections at once: what is cut must not look complete. */
+  /** Resets all connections immediately, so that a truncated stream does not look complete. */
   destroy(): void {
     for (const socket of this.sockets) abortSocket(socket)
   }
@@ -157,7 +163,10 @@ export class TcpPorts {
     this.followSoon()
   }
 
-  /** Makes the listeners match the ports. Closing comes first: a port may take an old address. */
+  /**
+   * Reconciles the listening sockets with the ports. Closes first, because a new port may reuse an
+   * old address.
+   */
   private follow(): void {
     if (this.timer === undefined) return
     for (const name of this.listeners.keys()) if (!this.get(name)) this.unbind(name)
@@ -177,7 +186,7 @@ export class TcpPorts {
     const attempt = async (): Promise<void> => {
       await listen(server, address, 'TCP')
       listener.failure = undefined
-      // Looking up the host takes time, in which the port may have ended.
+      // The port may have been closed during the DNS lookup.
       if (this.listeners.get(name) !== listener) server.close()
     }
     this.listeners.set(name, listener)

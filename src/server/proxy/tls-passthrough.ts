@@ -9,15 +9,15 @@ import type { Dispatch } from './dispatch.ts'
 export interface TlsPassthroughOptions {
   readonly dispatch: Dispatch
   readonly policies: EndpointPolicies
-  /** Whether the port speaks TLS itself; otherwise it speaks HTTP in clear text. */
+  /** Whether the port terminates TLS. Otherwise it serves plaintext HTTP. */
   readonly hasCertificate: boolean
-  /** The host under which listeners register. No service takes it over. */
+  /** The host at which listeners register. It is never passed through to a service. */
   readonly agentHost: () => string | undefined
-  /** How long a ClientHello may take. */
+  /** The timeout for receiving the ClientHello. */
   readonly helloMs: () => number
 }
 
-/** The name is unknown, and this port has no certificate for it. */
+/** The reply when the SNI name is unknown and this port cannot terminate TLS. */
 const UNKNOWN_NAME: LocalReply = {
   status: 421,
   error: 'no endpoint with a certificate of its own has this name',
@@ -25,8 +25,9 @@ const UNKNOWN_NAME: LocalReply = {
 }
 
 /**
- * Carries TLS connections to endpoints whose services have the certificate (`piko agent tls`). The
- * ClientHello names the endpoint; all others go on to the server of the port, with every byte.
+ * TLS passthrough for endpoints whose service has the certificate (`piko agent tls`). The SNI name
+ * in the ClientHello selects the endpoint. All other connections continue to the port's server with
+ * their bytes intact.
  *
  *     connection ─▶ ClientHello ─┬─ shop.example.com ───▶ Dispatch ─▶ the service
  *                        │       └─ another name, none ─▶ TLS of this port, or an alert without it
@@ -34,9 +35,11 @@ const UNKNOWN_NAME: LocalReply = {
  */
 export class TlsPassthrough {
   private readonly options: TlsPassthroughOptions
-  /** All that are open; some of those that were slow with their ClientHello went to the server. */
+  /**
+   * The open sockets. Includes some with a slow ClientHello that have since moved on to the server.
+   */
   private readonly sockets = new Set<Socket>()
-  /** Connections that pass through, and those that wait for an upstream. */
+  /** The number of passthrough connections, including those still waiting for an upstream. */
   connectionCount = 0
 
   constructor(options: TlsPassthroughOptions) {
@@ -47,7 +50,7 @@ export class TlsPassthrough {
     addFirstStep(server, (socket, next) => this.accept(socket, next))
   }
 
-  /** Closes all connections at once. */
+  /** Closes all connections immediately. */
   destroy(): void {
     for (const socket of this.sockets) socket.destroy()
   }
@@ -78,7 +81,7 @@ export class TlsPassthrough {
     socket.once('close', () => this.sockets.delete(socket))
   }
 
-  /** False: the TLS of this port serves the connection. */
+  /** Returns false if the port should terminate TLS for the connection instead. */
   private carry(socket: Socket, host = ''): boolean {
     const { dispatch, hasCertificate, agentHost } = this.options
     const otherwise = hasCertificate ? undefined : UNKNOWN_NAME
@@ -91,7 +94,10 @@ export class TlsPassthrough {
   }
 }
 
-/** A TLS connection, as access control, metrics and logs see it. */
+/**
+ * Builds the synthetic request that represents a TLS connection in access control, metrics and
+ * logs.
+ */
 function tlsRequest(host: string, isNamedByHost: boolean): EdgeRequest {
   const protocol = 'TLS'
   const endpointId = isNamedByHost ? endpointOfHost(host) : undefined

@@ -29,7 +29,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A exchange that writes the head alone, and notes its calls. */
+/** An exchange that writes only the head, and records its calls. */
 class NotingCarrier implements ClientExchange {
   readonly attempts: Attempts
   readonly calls: string[] = []
@@ -73,7 +73,7 @@ class NotingCarrier implements ClientExchange {
   reset: ClientExchange['reset'] = (error) => this.attempts.failed(error)
 }
 
-/** A request that was handed to the first of the upstreams. */
+/** Starts a request on the first of the upstreams. */
 function started(
   picks: readonly (FakeUpstream | undefined)[],
   options: { method?: string; timeoutMs?: number } = {},
@@ -85,12 +85,12 @@ function started(
   return { port, exchange, attempts: exchange.attempts }
 }
 
-/** Some upstreams. */
+/** Creates several fake upstreams. */
 function several(count: number): FakeUpstream[] {
   return Array.from({ length: count }, () => fakeUpstream())
 }
 
-test('Attempts: a request goes to the first upstream that takes a stream', () => {
+test('Attempts: sends a request to the first upstream that can open a stream', () => {
   const [full, free] = [fakeUpstream(), fakeUpstream()]
   full.canOpen = false
   const { port, attempts } = started([full, full, free])
@@ -100,7 +100,7 @@ test('Attempts: a request goes to the first upstream that takes a stream', () =>
   expect(port.outcomes).toMatchObject([{ attempts: 1 }])
 })
 
-test('Attempts: upstreams that take no stream are picked a few times, not for ever', () => {
+test('Attempts: gives up after a bounded number of upstreams that cannot open a stream', () => {
   const full = fakeUpstream()
   full.canOpen = false
   const { port, exchange } = started([full])
@@ -108,7 +108,7 @@ test('Attempts: upstreams that take no stream are picked a few times, not for ev
   expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
 })
 
-test('Attempts: bytes of a request with a rate are paid for', () => {
+test('Attempts: charges request bytes to the bandwidth limit', () => {
   const rate = new ByteRate(10)
   const upstream = fakeUpstream()
   started([upstream], {}, { rate })
@@ -116,7 +116,7 @@ test('Attempts: bytes of a request with a rate are paid for', () => {
   expect(rate.isOverdrawn).toBe(true)
 })
 
-test('Attempts: without an upstream, now or a moment ago, the response is 502 at once', () => {
+test('Attempts: returns 502 immediately if the endpoint has not had an upstream recently', () => {
   const { port, exchange, attempts } = started([undefined])
   expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
   attempts.close()
@@ -125,7 +125,7 @@ test('Attempts: without an upstream, now or a moment ago, the response is 502 at
   ])
 })
 
-describe('what an upstream did not act on, or may be done twice, is sent again', () => {
+describe('retries of unprocessed or idempotent requests', () => {
   const CASES: [method: string, code: YamuxErrorCode, isSentAgain: boolean][] = [
     ['GET', 'reset', true],
     ['PUT', 'session-lost', true],
@@ -134,7 +134,7 @@ describe('what an upstream did not act on, or may be done twice, is sent again',
     ['POST', 'reset', false],
     ['PATCH', 'session-lost', false],
   ]
-  test.each(CASES)('Attempts: %s behind %s: %s', (method, code, isSentAgain) => {
+  test.each(CASES)('Attempts: %s is retried after the error %s: %s', (method, code, isSentAgain) => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange } = started([first, second], { method })
     first.stream.fail(code)
@@ -143,7 +143,7 @@ describe('what an upstream did not act on, or may be done twice, is sent again',
   })
 })
 
-test('Attempts: a request of which a byte of the response has come is not sent again', () => {
+test('Attempts: does not retry once a response byte has arrived', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
   const { exchange } = started([first, second])
   first.stream.send('HTTP/1.1 2')
@@ -152,7 +152,7 @@ test('Attempts: a request of which a byte of the response has come is not sent a
   expect(exchange.replies).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
 })
 
-test('Attempts: a request whose bytes are not all kept is not sent again', () => {
+test('Attempts: does not retry a request that cannot be replayed', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
   const { exchange } = started([first, second])
   exchange.canRewind = false
@@ -161,7 +161,7 @@ test('Attempts: a request whose bytes are not all kept is not sent again', () =>
   expect(exchange.replies).toHaveLength(1)
 })
 
-test('Attempts: a request is handed to four upstreams at most', () => {
+test('Attempts: tries at most four upstreams', () => {
   const upstreams = several(5)
   const { port, exchange, attempts } = started(upstreams)
   for (const { stream } of upstreams.slice(0, 4)) stream.fail('reset')
@@ -171,7 +171,7 @@ test('Attempts: a request is handed to four upstreams at most', () => {
   expect(port.outcomes).toMatchObject([{ attempts: 4 }])
 })
 
-test('Attempts: a retry that the budget denies is none', () => {
+test('Attempts: does not retry when the retry budget is exhausted', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
   const { port, exchange } = started([first, second])
   port.retriesLeft = 0
@@ -180,17 +180,17 @@ test('Attempts: a retry that the budget denies is none', () => {
   expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
-test('Attempts: behind an unreachable service only healthy upstreams are picked, at once', () => {
+test('Attempts: after an unreachable service, retries only on healthy upstreams and does not wait', () => {
   const first = fakeUpstream()
   const { port, exchange } = started([first, undefined])
   first.stream.fail('declined')
   expect(port.healthyOnly).toEqual([false, true])
-  // The endpoint is there, and its service is not: to wait would not help.
+  // The endpoint is connected but its service is down, so holding would not help.
   expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
 describe('waiting for an endpoint', () => {
-  /** A request whose upstream is lost, without another one. */
+  /** Starts a request whose only upstream is then lost. */
   function lost() {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const world = started([first])
@@ -199,7 +199,7 @@ describe('waiting for an endpoint', () => {
     return { ...world, second }
   }
 
-  test('Attempts: a request waits for an endpoint that had an upstream a moment ago', () => {
+  test('Attempts: holds a request for an endpoint that recently had an upstream', () => {
     const port = new FakePort(undefined)
     port.disappeared = true
     const exchange = new NotingCarrier(port)
@@ -211,7 +211,7 @@ describe('waiting for an endpoint', () => {
     expect(upstream.stream.written).toBe(HEAD)
   })
 
-  test('Attempts: a request whose upstream is lost waits for its replacement', () => {
+  test('Attempts: holds a request whose upstream is lost until a replacement appears', () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS - 1)
     port.appear(second)
@@ -219,7 +219,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toEqual([])
   })
 
-  test('Attempts: nodes that failed before a wait are tried again behind it', () => {
+  test('Attempts: nodes that failed before a hold are tried again after it', () => {
     const triedNodes = new Set(['n2'])
     const first = fakeUpstream()
     const { port } = started([first], {}, { triedNodes })
@@ -230,7 +230,7 @@ describe('waiting for an endpoint', () => {
     expect(triedNodes.size).toBe(0)
   })
 
-  test('Attempts: a request whose upstream is lost again while it waited waits on', () => {
+  test('Attempts: holds a request again if its replacement upstream is also lost', () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
@@ -243,7 +243,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toEqual([])
   })
 
-  test('Attempts: a node that has no upstream after all ends no wait', () => {
+  test('Attempts: keeps holding if the endpoint reappears without a usable upstream', () => {
     const { port, exchange, second } = lost()
     port.appear(undefined)
     expect(exchange.replies).toEqual([])
@@ -251,7 +251,7 @@ describe('waiting for an endpoint', () => {
     expect(second.streams).toHaveLength(1)
   })
 
-  test('Attempts: all waits of a request together take no longer than one may', () => {
+  test('Attempts: all holds of a request share one deadline', () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
@@ -263,7 +263,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
   })
 
-  test('Attempts: a request that has waited as long as it may is not held again', () => {
+  test('Attempts: does not hold a request again after its hold deadline', () => {
     const port = new FakePort(undefined)
     port.disappeared = true
     const exchange = new NotingCarrier(port)
@@ -277,7 +277,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
-  test('Attempts: a client that left while its request waited gets no upstream', () => {
+  test('Attempts: does not forward a held request whose client has disconnected', () => {
     const { port, attempts, second } = lost()
     attempts.close()
     port.appear(second)
@@ -286,8 +286,8 @@ describe('waiting for an endpoint', () => {
   })
 })
 
-describe('logins that belong to the connection', () => {
-  /** A request of a client connection, and how that connection was ended. */
+describe('connection-based authentication', () => {
+  /** A request on a client connection, and a record of how the connection was closed. */
   function pinning(isPinned: boolean) {
     const ends: boolean[] = []
     const client = new PinnedConnection('0'.repeat(32), (atOnce) => ends.push(atOnce))
@@ -295,7 +295,7 @@ describe('logins that belong to the connection', () => {
     return { ends, client, pinning: new PinnedRequest(asRouteKey('e'), client) }
   }
 
-  test('Attempts: the upstream that took the request is where the connection has logged in', () => {
+  test('Attempts: pins the connection to the upstream that accepted the request', () => {
     const { client, pinning: pinnedRequest } = pinning(false)
     pinnedRequest.picked = { kind: 'node', nodeId: 'n3' }
     const upstream = fakeUpstream()
@@ -303,7 +303,7 @@ describe('logins that belong to the connection', () => {
     expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'n3' })
   })
 
-  test('Attempts: the head names the connection where the upstream reads its id', () => {
+  test('Attempts: adds the connection id header for upstreams that support it', () => {
     const { pinning: pinnedRequest } = pinning(false)
     pinnedRequest.namesConnection = true
     const upstream = fakeUpstream()
@@ -311,14 +311,14 @@ describe('logins that belong to the connection', () => {
     expect(upstream.stream.written).toContain(`x-piko-connection-id: ${'0'.repeat(32)}\r\n`)
   })
 
-  test('Attempts: a pinned request whose upstream is gone ends the client’s connection', () => {
+  test('Attempts: closes the client connection if its pinned upstream is gone', () => {
     const { ends, pinning: pinnedRequest } = pinning(true)
     const { exchange } = started([undefined], {}, { pinning: pinnedRequest })
     expect(ends).toEqual([true])
     expect(exchange.replies).toEqual([])
   })
 
-  test('Attempts: a pinned request whose service is unreachable goes nowhere else', () => {
+  test('Attempts: does not retry a pinned request whose service is unreachable', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange } = started([first, second], {}, { pinning: pinning(true).pinning })
     first.stream.fail('declined')
@@ -326,7 +326,7 @@ describe('logins that belong to the connection', () => {
     expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
-  test('Attempts: a login that no agent of a served endpoint can keep is refused as such', () => {
+  test("Attempts: returns a specific error if none of the endpoint's agents supports pinning", () => {
     const port = new FakePort(undefined)
     port.served = true
     const exchange = new NotingCarrier(port)
@@ -336,7 +336,7 @@ describe('logins that belong to the connection', () => {
     ])
   })
 
-  test('Attempts: a login whose agent is lost does not wait for other agents', () => {
+  test('Attempts: does not hold a login whose agent is lost while other agents remain', () => {
     const first = fakeUpstream()
     const { port, exchange } = started([first], {}, { pinning: pinning(false).pinning })
     port.served = true
@@ -349,7 +349,7 @@ describe('logins that belong to the connection', () => {
 })
 
 describe('deadline', () => {
-  test('Attempts: a request without a response in time is over, and its stream is reset', () => {
+  test('Attempts: returns 504 and resets the stream when the response times out', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
@@ -362,7 +362,7 @@ describe('deadline', () => {
     expect(port.outcomes).toMatchObject([{ status: 504, reason: 'upstream timeout' }])
   })
 
-  test('Attempts: the time runs on from the first upstream, however many follow', () => {
+  test('Attempts: the timeout starts at the first attempt and covers all retries', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange } = started([first, second])
     vi.advanceTimersByTime(TIMEOUT_MS / 2)
@@ -371,7 +371,7 @@ describe('deadline', () => {
     expect(exchange.replies).toMatchObject([{ status: 504 }])
   })
 
-  test('Attempts: a request that is still coming has its time anew', () => {
+  test('Attempts: more request data restarts the timeout', () => {
     const { exchange, attempts } = started([fakeUpstream()])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
     attempts.renewDeadline()
@@ -381,7 +381,7 @@ describe('deadline', () => {
     expect(exchange.replies).toHaveLength(1)
   })
 
-  test('Attempts: a response that has begun may take for ever', () => {
+  test('Attempts: the timeout no longer applies once the response has started', () => {
     const { port, exchange, attempts } = started([fakeUpstream()])
     attempts.responding(OK)
     attempts.renewDeadline()
@@ -390,7 +390,7 @@ describe('deadline', () => {
     expect(port.waiting.size).toBe(0)
   })
 
-  test('Attempts: with a timeout of 0 a request waits for ever', () => {
+  test('Attempts: a timeout of 0 waits indefinitely', () => {
     const { exchange, attempts } = started([fakeUpstream()], { timeoutMs: 0 })
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
@@ -398,7 +398,7 @@ describe('deadline', () => {
   })
 })
 
-test('Attempts: the time runs only while no bytes leave the queue', () => {
+test('Attempts: the timeout runs only while the send queue makes no progress', () => {
   const upstream = fakeUpstream()
   const { exchange } = started([upstream])
   for (let queuedBytes = 5; queuedBytes > 0; queuedBytes--) {
@@ -413,8 +413,8 @@ test('Attempts: the time runs only while no bytes leave the queue', () => {
   expect(exchange.calls).toEqual(['expired'])
 })
 
-describe('end', () => {
-  test('Attempts: a client that leaves before a response resets the stream, and counts 499', () => {
+describe('completion', () => {
+  test('Attempts: a client disconnect before the response resets the stream and logs 499', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
     attempts.close()
@@ -425,7 +425,7 @@ describe('end', () => {
     expect(port.waiting.size).toBe(0)
   })
 
-  test('Attempts: a client that leaves behind its whole response is none that broke off', () => {
+  test('Attempts: a client disconnect after the complete response is not an error', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
     attempts.responding(OK)
@@ -436,7 +436,7 @@ describe('end', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, reason: undefined }])
   })
 
-  test('Attempts: an upstream that fails in the middle of a response breaks it off', () => {
+  test('Attempts: aborts the response if the upstream fails partway through', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { port, exchange, attempts } = started([first, second])
     attempts.received()
@@ -451,7 +451,7 @@ describe('end', () => {
     ])
   })
 
-  test('Attempts: another reason to break a response off is named', () => {
+  test('Attempts: reports the specific reason for aborting a response', () => {
     const { port, attempts } = started([fakeUpstream()])
     attempts.responding(OK)
     attempts.reply({ status: 400, error: 'malformed chunk', kind: 'request' })
@@ -459,7 +459,7 @@ describe('end', () => {
     expect(port.outcomes).toMatchObject([{ reason: 'malformed chunk' }])
   })
 
-  test('Attempts: a request that is over is neither refused nor sent again', () => {
+  test('Attempts: a completed request gets neither an error reply nor a retry', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange, attempts } = started([first, second])
     attempts.responding(OK)
@@ -471,7 +471,7 @@ describe('end', () => {
     expect(second.streams).toEqual([])
   })
 
-  test('Attempts: a request that was refused before its search is accounted', () => {
+  test('Attempts: reports the outcome of a request that was rejected before routing', () => {
     const port = new FakePort()
     const { attempts, replies } = new NotingCarrier(port)
     attempts.reply({ status: 401, error: 'missing token', kind: 'request' })
@@ -481,7 +481,7 @@ describe('end', () => {
   })
 })
 
-describe('the code for an HTTP/2 client', () => {
+describe('the reset code sent to an HTTP/2 client', () => {
   const [INTERNAL, REFUSED, CALM] = [2, 7, 11]
   type End = readonly [code: YamuxErrorCode, resetCode?: number]
   const refusal: End = ['reset', REFUSED]
@@ -489,13 +489,13 @@ describe('the code for an HTTP/2 client', () => {
 
   test.each<[string, string, boolean, End[], number | undefined]>([
     ['a service that always refuses', 'POST', true, refusals(4), REFUSED],
-    ['a refused body that is not kept', 'POST', false, [refusal], REFUSED],
-    ['a tunnel that refuses such a body', 'POST', false, [['refused']], REFUSED],
+    ['a refused body that cannot be replayed', 'POST', false, [refusal], REFUSED],
+    ['a tunnel that refuses a body that cannot be replayed', 'POST', false, [['refused']], REFUSED],
     ['a lost tunnel', 'POST', true, [['session-lost']], undefined],
-    ['refusals behind a lost tunnel', 'PUT', true, [['session-lost'], ...refusals(3)], undefined],
-    ['refusals behind a declined GET', 'GET', true, [['declined'], ...refusals(3)], undefined],
+    ['refusals after a lost tunnel', 'PUT', true, [['session-lost'], ...refusals(3)], undefined],
+    ['refusals after a declined GET', 'GET', true, [['declined'], ...refusals(3)], undefined],
     ['a reset, which is not retried', 'GET', true, [['reset', CALM]], CALM],
-    ['a reset behind a refusal', 'POST', true, [refusal, ['reset', INTERNAL]], INTERNAL],
+    ['a reset after a refusal', 'POST', true, [refusal, ['reset', INTERNAL]], INTERNAL],
     ['NO_ERROR', 'POST', true, [['reset', 0]], undefined],
     ['HTTP_1_1_REQUIRED', 'POST', true, [['reset', 13]], undefined],
   ])('%s', (_, method, canRewind, ends, resetCode) => {
@@ -507,7 +507,7 @@ describe('the code for an HTTP/2 client', () => {
     expect(exchange.replies).toMatchObject([{ status: 502, resetCode }])
   })
 
-  test('a refusal behind a byte of the response is neither retried nor passed on', () => {
+  test('a REFUSED_STREAM after the first response byte is neither retried nor forwarded', () => {
     const upstream = fakeUpstream()
     const { exchange } = started([upstream], { method: 'POST' })
     upstream.stream.send('HTTP/1.1 100')

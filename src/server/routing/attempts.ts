@@ -31,96 +31,100 @@ import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
 
-/** Where upstreams come from. */
+/** Selects upstreams for requests. */
 export interface UpstreamSource {
-  /** An upstream for the request, on this node or another; undefined when there is none. */
+  /** Picks a local or remote upstream for the request. Returns undefined if there is none. */
   pick(search: BalancedSearch): Upstream | undefined
-  /** Whether an upstream for the request was there a moment ago, and is likely to be back soon. */
+  /**
+   * Whether the endpoint had a suitable upstream very recently, which is likely to reconnect soon.
+   */
   mayAppear(search: BalancedSearch): boolean
-  /** The response to a request for which there is no upstream. */
+  /** Returns the error reply for a request that has no upstream. */
   whyNone(search: BalancedSearch): LocalReply
-  /** A client connection is over that had logged in to the endpoint. */
+  /** Called when a client connection that was pinned to the endpoint has closed. */
   pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
-  /** Whether the endpoint has upstreams, whatever they can carry. */
+  /** Whether the endpoint has any upstreams, regardless of their capabilities. */
   isServed(routeKey: RouteKey): boolean
-  /** Lets a request wait for its endpoint: see `EndpointHolds.add`. */
+  /** Holds a request until its endpoint has an upstream. See `EndpointHolds.add`. */
   hold(routeKey: RouteKey, resume: () => void, hold: Hold): number | undefined
 }
 
-/** Limits how often requests are sent again. */
+/** A retry budget. */
 export interface RetryLimit {
-  /** A request came. */
+  /** Credits the budget for a new request. */
   earn(routeKey: RouteKey): void
-  /** Whether a request may be sent once more. */
+  /** Spends budget on one retry. Returns false if it is exhausted. */
   grant(routeKey: RouteKey): boolean
 }
 
-/** The parts that all requests of a port share. */
+/** The dependencies that all of a port's requests share. */
 export interface AttemptsShared {
   readonly upstreams: UpstreamSource
   readonly retryAllowance: RetryLimit
   readonly telemetry: RequestObserver
-  /** The requests that wait for the beginning of a response, and not for ever. */
+  /** The requests that are waiting for a response and have a timeout. */
   readonly waiting: InFlightSet<Attempts>
-  /** Whether clients get the reason of a failure, and not its kind only. */
+  /** Whether error replies include the detailed reason (`proxy.error_detail`). */
   readonly showsDetail?: () => boolean
-  /** Undefined while tracing is off. */
+  /** Undefined if tracing is disabled. */
   readonly tracer?: Pick<RequestTracer, 'begin'> | undefined
 }
 
 export interface AttemptsOptions {
   readonly shared: AttemptsShared
   readonly request: EdgeRequest
-  /** Undefined: the request is refused before its endpoint counts it. */
+  /** Undefined if the request was rejected before it could be attributed to an endpoint. */
   readonly routeKey: RouteKey | undefined
-  /** For the access log: as trusted proxies in front name it. */
+  /** The client IP as reported by trusted proxies, for the access log. */
   readonly clientAddress: string
-  /** Without the beginning of a response for so long: 504; 0 = never. */
+  /** How long to wait for the response to start before returning a 504. 0 disables the timeout. */
   readonly timeoutMs: number
-  /** Called once, when the client's side is over: gives back the request's part of a quota. */
+  /** Releases the request's quota slot. Called once, when the client is done. */
   readonly release: (() => void) | undefined
 }
 
-/** The endpoint that a request goes to, and what its upstream gets. */
+/** A request's destination endpoint, and what to send to its upstream. */
 export interface Route extends BalancedSearch {
-  /** The head of the request; '' for a connection. */
+  /** The serialized request head. Empty for TCP and TLS connections. */
   readonly head: string
-  /** Limits the request's bytes; undefined without a limit. */
+  /** The bandwidth limit, if any. */
   readonly rate: ByteRate | undefined
-  /** Changes the fields of the service's response on their way to the client. */
+  /** Rewrites the service's response headers before they are sent to the client. */
   readonly responseHook: ((fields: Fields, status: number) => Fields) | undefined
-  /** Of a request that is recorded. */
+  /** Set if the request is traced. */
   trace?: RequestTrace
 }
 
-/** Upstreams that one request is handed to, at most. */
+/** The maximum number of upstreams to try for one request. */
 const ATTEMPTS_MAX = 4
 
-/** How often a request that waits for its response is checked for bytes that still leave. */
+/** How often to check whether a waiting request's send queue is still making progress. */
 const QUEUE_CHECK_MS = 1_000
 
 /**
+ * The states of a request:
+ *
  * - searching: no upstream has the request; it may be held until one appears
- * - waiting: an upstream has it, and no byte of a response has come
- * - received: bytes have come, and none was sent to the client
- * - responding: the head of the response is on its way to the client
- * - done: the client has its response or connection, and nothing more is expected of the upstream
- * - closed: the client's side is over, and the telemetry has the outcome
+ * - waiting: an upstream has the request, and no response bytes have arrived
+ * - received: response bytes have arrived, but none have been sent to the client
+ * - responding: the response head is being sent to the client
+ * - done: the client has its response or connection, and nothing more is expected from the upstream
+ * - closed: the client is done, and the outcome has been reported to telemetry
  */
 type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'closed'
 
 /**
- * The life of a request, upgrade or TCP connection: finds an upstream, tries another when the
- * first fails, ends what takes too long, and keeps the account. Its ClientExchange moves the bytes.
+ * The state machine of a request, upgrade or TCP connection. It picks an upstream, retries on
+ * failure, enforces the timeout and reports the outcome. Its ClientExchange moves the data.
  *
  *     start ─▶ searching ─taken─▶ waiting ─bytes─▶ received ─head─▶ responding ─▶ done ─▶ closed
  *               │ ▲  ▲               │                │                 │          ▲
  *       no upstream  └─── failed, ───┘                └─────────────────┴─ failed ─┤
- *               │ │       may be sent again                                        │
+ *               │ │       retryable                                                │
  *              hold      otherwise, and from searching: error response ────────────┘
  *
- * A client that leaves closes it in any state. Once `received`, the request stays with its
- * upstream.
+ * A client disconnect moves any state to `closed`. From `received` on, the request is never
+ * retried.
  */
 export class Attempts implements Timed {
   private readonly exchange: ClientExchange
@@ -128,23 +132,24 @@ export class Attempts implements Timed {
   private readonly startedMs: number
   private state: State = 'searching'
   private route: Route | undefined
-  /** The stream of the last upstream; undefined while searching. */
+  /** The current attempt's stream. Undefined while searching. */
   stream: Stream | undefined
-  /** The upstream that got the request last. */
+  /** The upstream of the latest attempt. */
   private upstream: Upstream | undefined
-  /** How many upstreams have got the request. */
   private count = 0
-  /** Whether all upstreams that failed have certainly not processed the request. */
+  /** Whether it is certain that none of the failed attempts processed the request. */
   private isUnprocessed = true
-  /** Until when the request may wait for its endpoint; undefined before its first wait. */
+  /** The deadline for holding the request. Undefined until it is first held. */
   private heldUntilMs: number | undefined
-  /** Set when the request has lost its access while an upstream had it. */
+  /** Set if access was revoked while an upstream had the request. */
   private refusal: LocalReply | undefined
   private reason: string | undefined
   private cause: ErrorCause | undefined
-  /** When the response is late; `dueMs` is earlier while the stream's queue has to be checked. */
+  /**
+   * The response deadline. `deadlineMs` is earlier while the stream's send queue needs checking.
+   */
   private lateMs = 0
-  /** The bytes in the stream's queue at the last check. */
+  /** The size of the stream's send queue at the last check. */
   private queuedBytes = 0
   slot = 0
   dueMs = Number.POSITIVE_INFINITY
@@ -155,7 +160,7 @@ export class Attempts implements Timed {
     this.startedMs = options.shared.telemetry.started()
   }
 
-  /** Whether nothing more is expected of the upstream. */
+  /** Whether nothing more is expected from the upstream. */
   get isOver(): boolean {
     return this.state === 'done' || this.state === 'closed'
   }
@@ -164,12 +169,12 @@ export class Attempts implements Timed {
     return this.state === 'closed'
   }
 
-  /** Whether no byte of a response has come. */
+  /** True until the first response byte arrives. */
   get isUnanswered(): boolean {
     return this.state === 'searching' || this.state === 'waiting'
   }
 
-  /** Begins the search for an upstream. */
+  /** Starts looking for an upstream. */
   start(route: Route): void {
     const { retryAllowance, upstreams, tracer } = this.options.shared
     this.route = route
@@ -180,12 +185,12 @@ export class Attempts implements Timed {
     if (!upstreams.mayAppear(route) || !this.hold(route)) this.giveUp(route)
   }
 
-  /** Bytes of a response have come. */
+  /** Call when response bytes arrive. */
   received(): void {
     if (this.state === 'waiting') this.state = 'received'
   }
 
-  /** The response goes out to the client. Returns the fields that the client gets. */
+  /** Call when the response head is about to be sent. Returns the headers for the client. */
   responding(head: ResponseHead): Fields {
     this.stopDeadline()
     this.state = 'responding'
@@ -193,23 +198,29 @@ export class Attempts implements Timed {
     return this.route?.responseHook?.(fields, head.status) ?? fields
   }
 
-  /** The client has its whole response, or its connection. */
+  /** Call when the client has its complete response, or its connection is established. */
   done(): void {
     this.stopDeadline()
     this.state = 'done'
     this.trace?.responded()
     if (this.exchange.status !== 101) return
-    // An upgraded connection may last for days; its handshake is what is recorded.
+    // An upgraded connection may last for days, so only its handshake is traced.
     this.trace?.ended(this.outcome())
     this.options.shared.telemetry.connected(this.startedMs, () => this.outcome())
   }
 
-  /** Bytes after the response: spans of the agent, or nothing that can have a meaning. */
+  /**
+   * Handles bytes after the end of the response. Anything other than the agent's trace spans resets
+   * the stream.
+   */
   receivedBehind(bytes: Uint8Array): void {
     if (this.trace?.received(bytes) !== true) this.stream?.reset()
   }
 
-  /** The client's side is over; `resetCode` is that of an HTTP/2 client's reset. */
+  /**
+   * Call when the client is done. `resetCode` is the error code if an HTTP/2 client reset its
+   * stream.
+   */
   close(resetCode?: number): void {
     if (this.isClosed) return
     if (!this.isOver) {
@@ -223,12 +234,12 @@ export class Attempts implements Timed {
     this.account()
   }
 
-  /** The stream was reset: tries another upstream if that is allowed. */
+  /** Handles a stream reset, retrying on another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
     if (error.code === 'forbidden') return this.reply(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
-    // An agent may have sent an idempotent request on an old connection before it declined.
+    // Before declining, the agent may have sent an idempotent request on a stale pooled connection.
     const mayBeSent = error.code === 'declined' && isIdempotent(this.options.request.method)
     this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayBeSent
     const mayRetry = isWaiting && this.maySendAgain(error)
@@ -244,8 +255,8 @@ export class Attempts implements Timed {
   }
 
   /**
-   * The stream's session has fallen silent. A request that may be sent again does not wait for it;
-   * any other stays, since the service may be acting on it.
+   * Called when the stream's session stops responding. A retryable request moves to another
+   * upstream. Any other request keeps waiting, since the service may be processing it.
    */
   silent(error: YamuxError): void {
     const mayRetry = this.state === 'waiting' && this.maySendAgain(error)
@@ -255,15 +266,15 @@ export class Attempts implements Timed {
   }
 
   /**
-   * The request has lost its access. Returns true if an upstream has it, and may finish it. Should
-   * that one fail, the client gets `refusal`, and no other upstream gets the request.
+   * Call when the request's access is revoked. Returns true if an upstream already has the request
+   * and may finish it. If that upstream fails, the client gets `refusal` instead of a retry.
    */
   leaveToUpstream(refusal: LocalReply): boolean {
     this.refusal = refusal
     return this.stream !== undefined
   }
 
-  /** Ends the request with a response of Piko's own, or breaks off the one that has begun. */
+  /** Ends the request with a local reply, or aborts the response if it has already started. */
   reply(reply: LocalReply): void {
     if (this.isOver) return
     const hasBegun = this.state === 'responding'
@@ -271,7 +282,7 @@ export class Attempts implements Timed {
     const { status, error, detail, cause = 'refused' } = reply
     const isBroken = hasBegun && error === ERROR_REPLIES.unreachable.error
     const text = isBroken ? UPSTREAM_BROKE_OFF : error
-    // A filter's redirect or page is no error.
+    // A redirect or page from a filter does not count as an error.
     this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
@@ -282,13 +293,19 @@ export class Attempts implements Timed {
     this.exchange.sendReply(forClient({ ...reply, showsDetail, fields }, request.fields))
   }
 
-  /** The request is still coming: the time runs anew, unless a response has begun. */
+  /**
+   * Restarts the timeout because request data is still arriving. Does nothing once the response has
+   * started.
+   */
   renewDeadline(): void {
     if (this.dueMs === Number.POSITIVE_INFINITY) return
     this.setDeadline()
   }
 
-  /** The time runs anew as long as bytes of the request leave over a slow link. */
+  /**
+   * Called at `deadlineMs`. The timeout restarts as long as request data is still draining over a
+   * slow link.
+   */
   expired(): void {
     const nowMs = performance.now()
     const queuedBytes = this.stream?.queuedBytes ?? 0
@@ -306,7 +323,7 @@ export class Attempts implements Timed {
     return this.route?.trace
   }
 
-  /** The time runs from the first upstream on, however many follow. */
+  /** The timeout starts with the first attempt and covers all retries. */
   private startDeadline(): void {
     const { timeoutMs, shared } = this.options
     if (timeoutMs === 0) return
@@ -327,9 +344,9 @@ export class Attempts implements Timed {
   }
 
   /**
-   * Whether a request that failed before any byte of a response may go to another upstream: it was
-   * surely not acted on, or to act on it twice does no harm. A service's reset is its response.
-   * A connection that waits has sent none of its client's bytes.
+   * Whether a request that failed before any response byte may be retried: it was certainly not
+   * processed, or it is idempotent. A reset by the service counts as its response. A pending
+   * connection can be retried because none of its client's data has been sent.
    */
   private maySendAgain(error: YamuxError): boolean {
     if (isUnprocessed(error)) return true
@@ -338,8 +355,9 @@ export class Attempts implements Timed {
   }
 
   /**
-   * The code for an HTTP/2 client. With REFUSED_STREAM it repeats the request (RFC 9113 §8.7): one
-   * that the service refused, or that a tunnel refused when only the client had all of the body.
+   * Returns the reset code for an HTTP/2 client. REFUSED_STREAM makes the client retry (RFC 9113
+   * §8.7). It is used if the service refused the request, or if a tunnel refused it and the node
+   * cannot replay the body.
    */
   private resetCodeOf({ code, resetCode }: YamuxError, isKept: boolean): number | undefined {
     const isRefused = resetCode === ErrorCode.refusedStream || (code === 'refused' && !isKept)
@@ -348,13 +366,13 @@ export class Attempts implements Timed {
   }
 
   /**
-   * Hands the request to another upstream; false when there is none. The endpoint had one just now,
-   * whatever is known of it: its replacement may not be known yet, so the request may wait for it.
-   * Not so if the service cannot be reached, or has refused the request.
+   * Retries on another upstream. Returns false if there is none. The endpoint just had an upstream,
+   * and its replacement may not be known yet, so the request may be held. That does not apply if
+   * the service was unreachable or refused the request.
    */
   private retry({ code, resetCode }: YamuxError): boolean {
     const { route } = this
-    assert(route !== undefined, 'a stream was opened for a route')
+    assert(route !== undefined, 'a request that opened a stream has a route')
     const { pinning, routeKey } = route
     if (this.refusal !== undefined) {
       this.reply(this.refusal)
@@ -362,14 +380,14 @@ export class Attempts implements Timed {
     }
     if (this.count >= ATTEMPTS_MAX) return false
     if (code === 'declined') {
-      // The service is out of reach for the one agent that the client has logged in through.
+      // The client is pinned to this agent, which cannot reach the service.
       if (pinning?.pin !== undefined) return false
       if (route.targetHeader !== undefined) return this.tryOtherReplica(route)
       route.healthyOnly = true
       return this.attempt(route)
     }
     if (resetCode !== undefined) {
-      // A service that refuses one request may take the next, so its node stays a choice.
+      // A service that refuses one request may accept the next, so its node stays eligible.
       route.triedNodes.clear()
       return this.attempt(route)
     }
@@ -380,10 +398,13 @@ export class Attempts implements Timed {
     return true
   }
 
-  /** A target that is down ejects no listener: only this connection leaves it out. */
+  /**
+   * Retries a network connection on another listener. An unreachable target does not eject the
+   * listener, which is skipped only for this connection.
+   */
   private tryOtherReplica(route: Route): boolean {
     const { choice } = route
-    // Older nodes do not tell the listeners of a network apart.
+    // Older nodes do not advertise a network's listeners individually.
     if (choice === undefined) return false
     choice.passedOver = [...(choice.passedOver ?? []), choice.pickedId]
     return this.attempt(route)
@@ -414,14 +435,15 @@ export class Attempts implements Timed {
   }
 
   /**
-   * Waits for an endpoint that had an upstream a moment ago. One that appears may be gone at once,
-   * as the last tunnels of a leaving node are: then the request waits on, as long as it may.
+   * Holds the request for an endpoint that recently had an upstream. A new upstream may disappear
+   * again immediately, as the last tunnels of a draining node do. The request is then held again,
+   * until its deadline.
    */
   private hold(route: Route): boolean {
     const resume = (): void => {
-      // A client that left meanwhile needs no upstream.
+      // The client disconnected while the request was held.
       if (this.isOver) return
-      // A node that failed before may be back as well.
+      // A node that failed earlier may have recovered too.
       route.triedNodes.clear()
       if (!this.attempt(route) && !this.hold(route)) this.giveUp(route)
     }
@@ -461,7 +483,10 @@ export class Attempts implements Timed {
   }
 }
 
-/** Clients can name a failed request by its id. */
+/**
+ * Returns the X-Request-Id header for an error reply, so that clients can refer to the failed
+ * request.
+ */
 function idField({ requestId }: EdgeRequest): ReplyFields {
   return requestId === undefined ? {} : { 'X-Request-Id': requestId.id }
 }

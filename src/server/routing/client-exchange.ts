@@ -7,73 +7,83 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 
 /**
- * Carries a request, upgrade or TCP connection between its client and the stream that Attempts
- * found for it. Attempts decides when it begins, is repeated and is over.
+ * Moves the data of a request, upgrade or TCP connection between the client and an upstream stream.
+ * Attempts picks the stream, and decides when the exchange starts, is retried and ends.
  */
 export interface ClientExchange extends StreamHandler {
-  /** Must reach `Attempts.silent`, or a request waits for a silent tunnel without need. */
+  /**
+   * Must call `Attempts.silent`, or a retryable request would keep waiting on an unresponsive
+   * tunnel.
+   */
   silent(error: YamuxError): void
-  /** The upstream has taken the stream: writes the head to it and what follows the head. */
+  /** Called when an upstream has accepted the stream. Writes the head and whatever follows it. */
   begin(stream: Stream, head: string, upstream: Upstream): void
   /**
-   * The stream is lost. Waits for the next `begin`, which starts with the first byte again; false
-   * when not all of the request is kept. Without it, the request is always sent again whole.
+   * Prepares to replay the request from its first byte at the next `begin`, after the stream was
+   * lost. Returns false if the request is no longer fully buffered. If omitted, the request can
+   * always be replayed.
    */
   rewind?(): boolean
   /**
-   * No response began in time. True: the client is to blame, and the exchange has dealt with it.
+   * Called when the response times out. Returns true if the client caused the timeout and the
+   * exchange has handled it.
    */
   expired?(): boolean
-  /** Sends the client a response of Piko's own; no other has begun. */
+  /** Sends a local reply to the client. No other response has started. */
   sendReply(reply: LocalReply): void
-  /** Ends the response that has begun so that the client cannot take it for a whole one. */
+  /**
+   * Aborts a response that has started, in a way that the client cannot mistake for a complete one.
+   */
   breakOff?(why: LocalReply): void
 
-  /** Of the response that the client was sent; 0 without one. */
+  /** The status sent to the client, or 0 if none was sent. */
   readonly status: number
   readonly responseFields: Readonly<Fields>
-  /** Bytes of the bodies, or of the connection. */
+  /** Body bytes, or all bytes for a connection. */
   readonly requestBytes: number
   readonly responseBytes: number
 }
 
-/** The result of a request, for the metrics and the access log. */
+/** The result of a request, for metrics and the access log. */
 export interface Outcome {
   readonly request: EdgeRequest
-  /** Where the request was routed to; undefined when it was refused before. */
+  /** The endpoint that the request was routed to. Undefined if it was rejected before routing. */
   readonly routeKey: RouteKey | undefined
-  /** For the access log: as trusted proxies in front name it. */
+  /** The client IP as reported by trusted proxies, for the access log. */
   readonly clientAddress: string
-  /** The last upstream: the id of a node, or the address that a tunnel comes from. */
+  /** The last upstream tried: a node id, or a tunnel's remote address. */
   readonly upstream?: string | undefined
   readonly status: number
   readonly responseFields: Readonly<Fields>
-  /** Bytes of the bodies. */
+  /** Body bytes. */
   readonly requestBytes: number
   readonly responseBytes: number
-  /** How many upstreams got the request. */
+  /** The number of upstreams that the request was sent to. */
   readonly attempts: number
-  /** Why the response is Piko's own, or why it broke off. */
+  /** Why Piko sent a local reply or aborted the response. */
   readonly reason: string | undefined
-  /** Of a request that is recorded. */
+  /** Set if the request is traced. */
   readonly traceId?: string | undefined
-  /** The `reason` as a label of the metrics. */
+  /** The `reason`, reduced to a metric label. */
   readonly cause: ErrorCause | undefined
 }
 
-/** Receives the bytes of both bodies as they pass. It must copy what it keeps. */
+/**
+ * Observes the request and response bodies as they are proxied. It must copy any bytes that it
+ * retains.
+ */
 export interface BodyObserver {
   requestData(bytes: Uint8Array): void
   responseData(bytes: Uint8Array): void
 }
 
-/** Keeps account of requests. */
+/** Records request telemetry. */
 export interface RequestObserver {
-  /** A request came. Returns its time, for `finished`. */
+  /** Records the start of a request. Returns the start time to pass to `finished`. */
   started(): number
   finished(startedMs: number, outcome: Outcome): void
-  /** The client has a connection that may last for days; `outcome` is that of now. */
+  /** Called when a long-lived connection is established. `outcome` returns its current state. */
   connected(startedMs: number, outcome: () => Outcome): void
-  /** Undefined unless an operator captures the bodies of such requests. */
+  /** Returns undefined unless an operator is capturing the bodies of matching requests. */
   bodyObserver(request: EdgeRequest): BodyObserver | undefined
 }

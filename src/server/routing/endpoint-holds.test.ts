@@ -4,7 +4,7 @@ import { EndpointHolds } from './endpoint-holds.ts'
 
 const SHOP = asRouteKey('shop')
 
-test('EndpointHolds: a request waits for the time of the hold, and no longer', () => {
+test('EndpointHolds: resumes a request when its hold time expires', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const resume = vi.fn()
@@ -15,11 +15,11 @@ test('EndpointHolds: a request waits for the time of the hold, and no longer', (
   expect(resume).toHaveBeenCalledOnce()
 })
 
-test('EndpointHolds: with a hold of 0 no request waits', () => {
+test('EndpointHolds: a hold time of 0 disables holding', () => {
   expect(new EndpointHolds(0).add(SHOP, () => {})).toBeUndefined()
 })
 
-test('EndpointHolds: requests that wait on after an appearance are resumed once by it', () => {
+test('EndpointHolds: an appearance resumes each request once, even if it is held again', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const holds = new EndpointHolds(2_000)
@@ -34,7 +34,7 @@ test('EndpointHolds: requests that wait on after an appearance are resumed once 
 test.each([
   ['of one endpoint', 256, () => SHOP],
   ['of all endpoints', 4_096, (i) => asRouteKey(`e${i % 20}`)],
-])('EndpointHolds: a client with all places %s makes room for another', (_, max, endpointOf) => {
+])('EndpointHolds: a client that fills all slots %s is evicted in favour of another', (_, max, endpointOf) => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const holds = new EndpointHolds(2_000)

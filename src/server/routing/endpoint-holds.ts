@@ -5,37 +5,37 @@ import { clientNetwork } from '../../std/client-network.ts'
 const WAITING_PER_ENDPOINT_MAX = 256
 const WAITING_MAX = 4_096
 
-/** Who waits, and until when. A request that has not waited yet has no time. */
+/** A held request's client and deadline. The deadline is undefined on the first hold. */
 export interface Hold {
   readonly clientAddress?: string
   readonly untilMs?: number | undefined
 }
 
 interface Waiting {
-  /** Gives up the request's places. */
+  /** Removes the request from both queues. */
   readonly leave: () => void
   readonly resume: () => void
 }
 
 /**
- * Requests for endpoints that disappeared moments ago, waiting for them to come back. When too many
- * wait, the client with the most makes room.
+ * Holds requests for endpoints that have just lost their upstreams, until they reconnect. When a
+ * queue is full, a request from the client with the most held requests is evicted.
  */
 export class EndpointHolds {
-  /** No queue is empty. */
+  /** Empty queues are removed. */
   private readonly byEndpoint = new Map<RouteKey, FairQueue<Waiting>>()
   private readonly all = new FairQueue<Waiting>(WAITING_MAX)
   private readonly holdMs: number
 
-  /** A request waits for `holdMs` at most; 0: none waits. */
+  /** `holdMs` is the maximum hold time. 0 disables holding. */
   constructor(holdMs: number) {
     this.holdMs = holdMs
   }
 
   /**
-   * Calls `resume` once: when the endpoint came back, when the request makes room for another, or
-   * at `untilMs`. Returns that time, which a request that waits for the first time gets here;
-   * undefined when it is over, or too many wait.
+   * Holds a request and calls `resume` exactly once: when the endpoint returns, when the request is
+   * evicted, or at the deadline. Returns the deadline, which is set here on a request's first hold.
+   * Returns undefined, without holding, if the deadline has passed or too many requests are held.
    */
   add(routeKey: RouteKey, resume: () => void, hold: Hold = {}): number | undefined {
     const nowMs = performance.now()
@@ -65,11 +65,12 @@ export class EndpointHolds {
     return untilMs
   }
 
-  /** The endpoint has an upstream again, here or elsewhere. */
+  /** Resumes an endpoint's requests because it has a local or remote upstream again. */
   appeared(routeKey: RouteKey): void {
     const queue = this.byEndpoint.get(routeKey)
     if (queue === undefined) return
-    // All leave before the first resumes: one that waits on must not be resumed again, without end.
+    // Dequeue all requests before resuming any, or one that is held again would be resumed in an
+    // endless loop.
     const woken = Array.from({ length: queue.size }, () => queue.next() as Waiting)
     for (const { leave } of woken) leave()
     for (const { resume } of woken) resume()

@@ -10,7 +10,10 @@ import { describeError } from '../../std/errors.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { peerReason, type YamuxError, type YamuxErrorCode } from '../../yamux/errors.ts'
 
-/** Causes that the end of a stream tells; for all others the connection below it failed. */
+/**
+ * Maps stream-level errors to error causes. Any other code means that the underlying connection
+ * failed.
+ */
 const STREAM_CAUSES: Readonly<Partial<Record<YamuxErrorCode, ErrorCause>>> = {
   declined: 'service_unreachable',
   reset: 'service_failed',
@@ -18,14 +21,19 @@ const STREAM_CAUSES: Readonly<Partial<Record<YamuxErrorCode, ErrorCause>>> = {
   'budget-spent': 'refused',
 }
 
-/** Whether no service has acted on a request whose stream ended so, before any response. */
+/**
+ * Whether this error, before any response, guarantees that no service has processed the request.
+ */
 export function isUnprocessed(error: YamuxError): boolean {
   const { code, resetCode } = error
   if (code === 'refused' || code === 'declined') return true
   return resetCode === ErrorCode.refusedStream || isDialFailure(error)
 }
 
-/** The response to a request whose stream was lost; `nodeId`: on the way over that node. */
+/**
+ * Builds the reply for a request whose stream was lost. `nodeId` is set if it was relayed through
+ * that node.
+ */
 export function lostStream(error: YamuxError, nodeId: string | undefined): LocalReply {
   const connectionCause = nodeId === undefined ? 'tunnel_lost' : 'relay'
   const place = nodeId === undefined ? '' : `node ${nodeId}: `
@@ -36,7 +44,7 @@ export function lostStream(error: YamuxError, nodeId: string | undefined): Local
   }
 }
 
-/** A relay passes the code of a reset on, but not the agent's text. */
+/** Describes a stream error. A relay forwards the reset code but not the agent's message. */
 function describe(error: YamuxError): string {
   if (error.resetCode === undefined) return describeError(error)
   return peerReason(error) ?? `the service reset the stream with code ${error.resetCode}`
@@ -51,19 +59,25 @@ export const TRUNCATED_RESPONSE: LocalReply = {
   detail: 'the service closed the connection before the end of its response',
 }
 
-/** The end of a response waited for its client when the node ran out of buffers. */
+/**
+ * The reason for aborting a response whose tail was still buffered when the node ran out of buffer
+ * memory.
+ */
 export const EVICTED_RESPONSE: LocalReply = {
   ...ERROR_REPLIES.unreachable,
   resetCode: ErrorCode.enhanceYourCalm,
 }
 
-/** The response did not begin within `proxy.timeout`. */
+/** Builds the reply for a response that did not start within `proxy.timeout`. */
 export function lateResponse(timeoutMs: number): LocalReply {
   const detail = `no response within proxy.timeout, ${formatDuration(timeoutMs)}`
   return { ...ERROR_REPLIES.timeout, detail }
 }
 
-/** The failure that an agent reports in its own 502 or 504; undefined for a service's response. */
+/**
+ * Parses the failure that an agent reports in a 502 or 504 that it generated. Returns undefined for
+ * a service's own response.
+ */
 export function reportedFailure({ status, fields }: ResponseHead): LocalReply | undefined {
   if (status !== 502 && status !== 504) return undefined
   const failure = parseFailure(fieldValue(fields, FAILURE_FIELD))

@@ -64,7 +64,7 @@ function search(
   return { ...routeTo(''), choice: new ListenerChoice({ ...facts, sessionTag }) }
 }
 
-test('ListenerRouter: a session is relayed to its listener, over each of its nodes', () => {
+test("ListenerRouter: relays a session to its listener, trying each of the listener's nodes", () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n1', B)
@@ -77,7 +77,7 @@ test('ListenerRouter: a session is relayed to its listener, over each of its nod
   expect(router.pick(request)).toBe(undefined)
 })
 
-test('ListenerRouter: a tunnel of this node is taken before the way over another one', () => {
+test('ListenerRouter: prefers a local tunnel to a relay', () => {
   const { router, registry, relayed, tell } = world()
   tell('me', B)
   tell('n1', B)
@@ -93,11 +93,11 @@ test('ListenerRouter: a tunnel of this node is taken before the way over another
   expect(router.pick(search(COOKIE, B)) === tunnel).toBe(true)
   expect(router.pick(search(COOKIE, A)) === tunnel).toBe(false)
   expect(relayed).toEqual([`n1/${A}`])
-  // A new session begins at this node.
+  // A new session starts on the local tunnel.
   expect(router.pick(search(COOKIE)) === tunnel).toBe(true)
 })
 
-test('ListenerRouter: an MCP session whose listener is gone waits for it, then ends', () => {
+test('ListenerRouter: holds an MCP session whose listener is gone, then reports it as not found', () => {
   const { router, tell, table } = world()
   tell('n1', A)
   table.upserted('n1', 'endpoint:e', '1', 0)
@@ -107,7 +107,7 @@ test('ListenerRouter: an MCP session whose listener is gone waits for it, then e
   expect(router.whyNone(request)).toBe(SESSION_GONE)
 })
 
-test('ListenerRouter: a browser whose listener is gone gets another one, and its cookie', () => {
+test('ListenerRouter: moves a cookie session whose listener is gone and sets a new cookie', () => {
   const { router, tell, relayed } = world()
   tell('n1', A)
   const request = search(COOKIE, B)
@@ -117,7 +117,7 @@ test('ListenerRouter: a browser whose listener is gone gets another one, and its
   expect(cookie).toContain(`r=${TAGS.tagOf(E, A)};`)
 })
 
-test('ListenerRouter: a listener whose service is out of reach is avoided', () => {
+test('ListenerRouter: avoids a listener whose service is unreachable', () => {
   const { router, tell, relayed, unreachable } = world()
   tell('n1', A, 'weight=100')
   tell('n1', B, 'weight=100&priority=2')
@@ -130,20 +130,20 @@ test('ListenerRouter: a listener whose service is out of reach is avoided', () =
   expect(router.pick(search(NO_AFFINITY))).toBeDefined()
 })
 
-test('ListenerRouter: a session stays with a listener whose service is out of reach', () => {
+test('ListenerRouter: an MCP session stays with a listener whose service is unreachable, but a cookie session moves', () => {
   const { router, tell, relayed, unreachable } = world()
   for (const node of ['n1', 'n2']) tell(node, A)
   tell('n1', B)
   const request = search(MCP, A)
   router.pick(request)
   unreachable[0]?.(false)
-  // Its other node leads to the same service.
+  // The listener's other node reaches the same service.
   expect(router.pick({ ...request, healthyOnly: true })).toBe(undefined)
   expect(router.pick({ ...search(COOKIE, A), healthyOnly: true })).toBeDefined()
   expect(relayed.at(-1)).toBe(`n1/${B}`)
 })
 
-test('ListenerRouter: a session is not bound to a node that does not name its listeners', () => {
+test('ListenerRouter: does not bind a session to a node that does not advertise its listeners', () => {
   const { router, tell, table, relayed } = world()
   table.upserted('n1', 'endpoint:e', '50', 0)
   tell('n2', A)
@@ -157,7 +157,7 @@ test('ListenerRouter: a session is not bound to a node that does not name its li
   expect(request.choice?.marked(fields)).toBe(fields)
 })
 
-test('ListenerRouter: a route goes before a cookie, and not before an MCP session', () => {
+test('ListenerRouter: a label route overrides a cookie but not an MCP session', () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
@@ -167,7 +167,7 @@ test('ListenerRouter: a route goes before a cookie, and not before an MCP sessio
   expect(relayed).toEqual([`n2/${B}`, `n1/${A}`])
 })
 
-test('ListenerRouter: a request for listeners that do not exist goes to others', () => {
+test('ListenerRouter: falls back to other listeners if a route selects none', () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
@@ -176,7 +176,7 @@ test('ListenerRouter: a request for listeners that do not exist goes to others',
   expect(router.pick(search(COOKIE, '', () => false))).toBeDefined()
 })
 
-test('ListenerRouter: a listener is not passed over for its id at another endpoint', () => {
+test('ListenerRouter: ejecting a listener does not affect the same id on another endpoint', () => {
   const { router, table, relayed, unreachable, tell } = world()
   const routeKey = asRouteKey('other')
   table.upserted('n2', listenerKey({ routeKey, listenerId: A }), 'weight=100', 0)

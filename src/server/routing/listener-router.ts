@@ -14,9 +14,12 @@ export interface ListenerRouterOptions {
   readonly registry: EndpointRegistry
   readonly table: ClusterTable
   readonly metrics: Metrics
-  /** Requests and connections in flight from here to a node. */
+  /** Returns the number of in-flight requests and connections from this node to another. */
   readonly inFlight: (nodeId: string) => number
-  /** The node as an upstream for the request; `unreachable`: its listener's service is. */
+  /**
+   * Returns a relay upstream for the request. `unreachable` is called if the listener cannot reach
+   * its service.
+   */
   readonly relay: (
     node: ClusterNode,
     search: UpstreamSearch,
@@ -24,36 +27,41 @@ export interface ListenerRouterOptions {
   ) => Upstream
 }
 
-/** A search in which the choice of a listener may not be free. */
+/** An upstream search that may be restricted to certain listeners. */
 export interface BalancedSearch extends UpstreamSearch {
   readonly choice?: ListenerChoice | undefined
 }
 
-/** How long a listener is avoided whose node reports that its service is out of reach. */
+/** How long a listener is ejected after its node reports that its service is unreachable. */
 const EJECTED = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
 /**
- * - kept: the listener of the request's session has it
- * - chosen: there was no session, or the mode knows none
- * - moved: the listener of the session is gone, or a route leads to others: one of these has it
- * - lost: the same, and no other can have it
+ * The outcome of listener selection:
+ *
+ * - kept: the request went to its session's listener
+ * - chosen: the request had no session, or the affinity mode does not use sessions
+ * - moved: the session's listener is gone, or a route selects others, so another listener got the
+ *   request
+ * - lost: the session's listener is gone, and no other may serve the request
  */
 type Decision = 'kept' | 'chosen' | 'moved' | 'lost'
 
-/** Finds an upstream for requests that may not go to any listener of their endpoint. */
+/** Finds an upstream for requests that must go to particular listeners of their endpoint. */
 export class ListenerRouter {
   private readonly options: ListenerRouterOptions
-  /** By endpoint and listener: an agent chooses its id, and may choose that of another. */
+  /**
+   * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
+   */
   private readonly ejections = new OutlierEjection<string>(EJECTED)
   private readonly decisions: Family<Counter>
-  /** The members of `decisions` by mode, so that a request joins no labels. */
+  /** Caches the counters in `decisions` by mode, to avoid joining labels on every request. */
   private readonly counters: Record<string, Partial<Record<Decision, Counter>>> = {}
 
   constructor(options: ListenerRouterOptions) {
     this.options = options
     this.decisions = options.metrics.counterFamily(
       'piko_routing_decisions_total',
-      'Requests of endpoints whose listeners are told apart, by affinity and outcome.',
+      'Requests to endpoints that are balanced per listener, by affinity mode and outcome.',
       ['mode', 'outcome'],
     )
   }
@@ -74,14 +82,14 @@ export class ListenerRouter {
     return this.choose({ search, choice, listeners }, 'moved')
   }
 
-  /** No listener can have the request. */
+  /** Records that no listener can serve the request. */
   lost(choice: ListenerChoice): void {
     this.decided(choice, 'lost')
   }
 
   /**
-   * The best listener that can be reached: one that the request is meant for, else another one.
-   * Listeners that failed a moment ago come last.
+   * Picks the best reachable listener, favouring those that the request's route selects. Recently
+   * failed listeners are the last resort.
    */
   private choose(request: Choosing, decision: Decision): Upstream | undefined {
     const { choice, listeners, search } = request
@@ -115,7 +123,7 @@ export class ListenerRouter {
     }
   }
 
-  /** Whether the listener's service is not known to fail, and sessions can be bound to it. */
+  /** Whether the listener is not ejected and, if the mode needs it, can hold a session. */
   private isEligible(
     { search: { routeKey }, choice: { mode } }: Pick<Choosing, 'search' | 'choice'>,
     { id, nodes }: ListenerTarget,
@@ -137,7 +145,9 @@ export class ListenerRouter {
     return nodes.includes(this.options.table.localNode)
   }
 
-  /** The listener by its tunnel to this node, else by another node. */
+  /**
+   * Returns an upstream for the listener: its local tunnel, or else a relay through another node.
+   */
   private reach(
     { search, choice }: Pick<Choosing, 'search' | 'choice'>,
     target: ListenerTarget,
@@ -192,7 +202,7 @@ interface Choosing {
 
 const ANY = (): boolean => true
 
-/** Whether a route leads a request away from the listener of its session. */
+/** Whether a label route sends the request away from its session's listener. */
 function leadsElsewhere(
   { isBound, isMeant }: ListenerChoice,
   listener: ListenerTarget,
@@ -201,7 +211,7 @@ function leadsElsewhere(
   return !isBound && !isMeant(listener) && targets.some(isMeant)
 }
 
-/** A listener on a node, among the nodes that were tried. */
+/** Returns the key in `triedNodes` for reaching a listener through a node. */
 function wayTo({ id }: ClusterNode, listenerId: string): string {
   return listenerId === '' ? id : `${id}/${listenerId}`
 }

@@ -28,7 +28,7 @@ function upstream(...features: ('connection-id' | 'connection-per-stream')[]) {
   return Object.assign(made, { end: () => watchers.forEach((gone) => gone()) })
 }
 
-/** A router whose relayed requests are noted. */
+/** A router that records its relayed requests. */
 function world() {
   const registry = new EndpointRegistry()
   const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
@@ -65,7 +65,7 @@ function world() {
   return { ask, node, serve, client, relayed, ends, router }
 }
 
-test('PinRouter: of the tunnels here one gets the login whose agent keeps logins apart', () => {
+test('PinRouter: picks a local tunnel whose agent isolates logins', () => {
   const { ask, serve, client } = world()
   const fit = upstream('connection-id')
   for (const tunnel of [upstream(), fit, upstream()]) serve(tunnel)
@@ -78,7 +78,7 @@ test('PinRouter: of the tunnels here one gets the login whose agent keeps logins
   }
 })
 
-test('PinRouter: an agent with a connection for each stream is told no id', () => {
+test('PinRouter: sends no connection id to an agent that uses one connection per stream', () => {
   const { ask, serve, client } = world()
   serve(upstream('connection-per-stream'))
   const pinning = new PinnedRequest(asRouteKey('e'), client)
@@ -88,7 +88,7 @@ test('PinRouter: an agent with a connection for each stream is told no id', () =
   expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
 })
 
-test('PinRouter: requests stay with the tunnel of the login, and the client ends with it', () => {
+test('PinRouter: requests stay on the pinned tunnel, and the client connection closes with it', () => {
   const { ask, serve, client, ends } = world()
   const tunnel = upstream('connection-id')
   const remove = serve(tunnel)
@@ -96,7 +96,7 @@ test('PinRouter: requests stay with the tunnel of the login, and the client ends
   ask(first)
   first.started()
   serve(upstream('connection-id'))
-  // On its way out, and no upstream of new requests any more.
+  // The tunnel is draining and no longer gets unpinned requests.
   remove()
   for (let i = 0; i < 4; i++) expect(ask(new PinnedRequest(asRouteKey('e'), client))).toBe(tunnel)
   tunnel.end()
@@ -107,7 +107,7 @@ test('PinRouter: requests stay with the tunnel of the login, and the client ends
   expect([late.abandon(), ends]).toEqual([true, [false, true]])
 })
 
-test('PinRouter: nodes that keep logins apart come first, and learn the connection', () => {
+test('PinRouter: prefers nodes that isolate logins and sends them the connection id', () => {
   const { ask, node, client, relayed } = world()
   node('old', 'avoid-node')
   node('new', 'connection-id')
@@ -118,7 +118,7 @@ test('PinRouter: nodes that keep logins apart come first, and learn the connecti
   expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
 })
 
-test('PinRouter: a node of an earlier build gets a login that is bound to nothing', () => {
+test('PinRouter: relays a login to an older node without pinning it', () => {
   const { ask, node, client, relayed } = world()
   node('old', 'avoid-node')
   const pinning = new PinnedRequest(asRouteKey('e'), client)
@@ -128,7 +128,7 @@ test('PinRouter: a node of an earlier build gets a login that is bound to nothin
   expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
 })
 
-test('PinRouter: a login that was begun at a node goes there, or nowhere', () => {
+test('PinRouter: a connection pinned to a node is never routed elsewhere', () => {
   const { ask, node, client, relayed, ends } = world()
   node('n2', 'connection-id')
   node('n3', 'connection-id')
@@ -136,12 +136,12 @@ test('PinRouter: a login that was begun at a node goes there, or nowhere', () =>
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   ask(pinning)
   expect(relayed).toEqual([['n3', { step: 'pinned', connectionId: ID }]])
-  // It came back: the tunnel is gone.
+  // The relayed request failed, so the tunnel is gone.
   expect(ask(pinning)).toBeUndefined()
   expect([pinning.abandon(), ends]).toEqual([true, [true]])
 })
 
-test('PinRouter: a node hears that a client connection is over', () => {
+test('PinRouter: notifies the node when a pinned client connection closes', () => {
   const { node, client, relayed, router } = world()
   node('n2', 'connection-id')
   client.pin(asRouteKey('e'), { kind: 'node', nodeId: 'n2' })

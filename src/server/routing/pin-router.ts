@@ -14,20 +14,21 @@ import type { RelayedPin } from '../relay/preamble.ts'
 export interface PinRouterOptions {
   readonly registry: EndpointRegistry
   readonly table: ClusterTable
-  /** The node as an upstream for the request. */
+  /** Returns a relay upstream for the request. */
   readonly relay: (
     node: ClusterNode,
     search: UpstreamSearch,
     pinning: RelayedPin | undefined,
   ) => Upstream
-  /** Sends a node a step of a login, without a request. */
+  /** Notifies a node of a pinning step without sending a request. */
   readonly tell: (node: ClusterNode, routeKey: RouteKey, pinning: RelayedPin) => void
 }
 
 /**
- * Finds an upstream for a request of a login that belongs to the client's connection: where the
- * connection has logged in, and at first an agent that keeps logins apart. Agents of the Go
- * Piko do not: they lend a connection on which one client has logged in to the next one.
+ * Finds an upstream for a request that uses connection-based authentication. A pinned connection
+ * goes to the upstream where it logged in. A new one goes to an agent that isolates logins between
+ * clients. Go Piko agents do not: they reuse one client's authenticated connection for the next
+ * client.
  */
 export class PinRouter {
   private readonly options: PinRouterOptions
@@ -43,7 +44,10 @@ export class PinRouter {
     return this.pickTunnel(search, pinning) ?? this.pickNode(search, pinning)
   }
 
-  /** The client's connection is over: its agent closes what it has bound to it. */
+  /**
+   * Tells the agent that a pinned client connection has closed, so that it closes the matching
+   * service connection.
+   */
   ended(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
     const { table, tell } = this.options
     if (pin.kind === 'tunnel') return endPin(pin.tunnel, connectionId)
@@ -76,7 +80,10 @@ export class PinRouter {
     return tunnel
   }
 
-  /** Nodes of builds without this feature come last: there each login has its own connection. */
+  /**
+   * Older nodes without the `connection-id` feature are the last resort. On them, each login gets
+   * its own connection.
+   */
   private pickNode(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { table, relay } = this.options
     const { routeKey, triedNodes } = search

@@ -44,7 +44,7 @@ function begun(parent?: TraceParent) {
   return { trace, spans }
 }
 
-test('RequestTrace: each attempt has a span below that of the request', () => {
+test('RequestTrace: each attempt is a child span of the request span', () => {
   const { trace, spans } = begun()
   trace.attempted(HEAD, fakeUpstream())
   trace.failed('refused')
@@ -63,7 +63,7 @@ test('RequestTrace: each attempt has a span below that of the request', () => {
   expect(request.attributes).toMatchObject({ 'url.path': '/path', 'piko.attempts': 2 })
 })
 
-test('RequestTrace: the upstream gets the attempt as its parent, in the clientâ€™s trace', () => {
+test("RequestTrace: propagates the client's trace id with the attempt as the parent span", () => {
   const traceId = 'a'.repeat(32)
   const { trace, spans } = begun({ traceId, spanId: 'b'.repeat(16), isSampled: true })
   const { spanId } = trace.attempt
@@ -75,7 +75,7 @@ test('RequestTrace: the upstream gets the attempt as its parent, in the clientâ€
   expect(spans.at(-1)).toMatchObject({ traceId, parentId: 'b'.repeat(16), error: 'status 502' })
 })
 
-test('RequestTrace: only spans of an agent may follow a response', () => {
+test('RequestTrace: only agent spans may follow a response', () => {
   const { trace, spans } = begun()
   expect(trace.received(Buffer.from('x'))).toBe(false)
   trace.attempted(HEAD, fakeUpstream())

@@ -15,23 +15,23 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
 import type { Outcome } from './client-exchange.ts'
 
-/** The values that the semantic conventions have for each protocol. */
+/** The OpenTelemetry semantic convention value for each protocol version. */
 const PROTOCOL_VERSIONS = { 'HTTP/1.0': '1.0', 'HTTP/1.1': '1.1', 'HTTP/2.0': '2' } as const
 
-/** Takes the spans of requests, and those that agents sent for them. */
+/** Receives request spans, including those reported by agents. */
 export interface RequestSpanSink {
   add(span: Span, isOfAgent?: boolean): void
 }
 
 interface RequestTracerOptions {
   readonly nodeId: string
-  /** Of the proxy port. */
+  /** The proxy port's scheme. */
   readonly scheme: 'http' | 'https'
   readonly sampler: Pick<Sampler, 'sample'>
   readonly spans: RequestSpanSink
 }
 
-/** Begins the traces of the requests that are recorded. */
+/** Starts traces for sampled requests. */
 export class RequestTracer {
   private readonly options: RequestTracerOptions
   private readonly attributes: Attributes
@@ -45,7 +45,7 @@ export class RequestTracer {
     }
   }
 
-  /** Undefined: the request is not recorded. */
+  /** Returns undefined if the request is not sampled. */
   begin(request: EdgeRequest, search: UpstreamSearch, startedMs: number): RequestTrace | undefined {
     const { sampler, spans } = this.options
     const sampled = sampler.sample(request.fields, search.clientAddress)
@@ -56,7 +56,7 @@ export class RequestTracer {
   }
 }
 
-/** The attributes that the request spans of this node and of agents have in common. */
+/** The shared attributes for this node's request spans and for agents' spans. */
 interface Attributes {
   readonly node: RequestAttributes
   readonly agent: RequestAttributes
@@ -72,26 +72,29 @@ interface RequestTraceOptions {
 }
 
 /**
- * The spans of a recorded request on the node that its client asked:
+ * The spans of a sampled request, on the node that received it from the client:
  *
  *     proxy ─┬─ attempt 1    failed
  *            └─ attempt 2 ── what the upstream does: relay, agent, service
  *
- * An attempt has its id before its upstream is chosen, so that a relay can carry it.
+ * An attempt's span id is assigned before its upstream is chosen, so that a relay can propagate it.
  */
 export class RequestTrace {
   private readonly options: RequestTraceOptions
   private readonly offsetMs = epochOffsetMs()
   private readonly context: SpanContext
-  /** The attempt that is being made, or comes next. */
+  /** The span context of the current or next attempt. */
   attempt: SpanContext
   private attemptCount = 0
-  /** Of the attempt; undefined: none is being made. */
+  /** When the current attempt started. Undefined if none is in progress. */
   private startMs: number | undefined
-  /** When the upstream was sent the request; undefined: its agent has nothing more to tell. */
+  /**
+   * When the request was sent to the upstream. Undefined once no more spans are expected from the
+   * agent.
+   */
   private sentMs: number | undefined
   private endMs: number | undefined
-  /** The agent's report of its call, which follows the response. */
+  /** Parses the agent's report of its call to the service, which follows the response. */
   private returned: ReturnedCall | undefined
   private isOver = false
 
@@ -106,7 +109,7 @@ export class RequestTrace {
     return this.context.traceId
   }
 
-  /** An upstream has taken the request. Returns the head that it gets. */
+  /** Starts an attempt's span. Returns the head with the trace context added. */
   attempted(head: string, upstream: Upstream): string {
     const { options, attempt } = this
     this.startMs = this.nowMs()
@@ -115,24 +118,24 @@ export class RequestTrace {
     this.attemptCount += 1
     this.returned = undefined
     if (head === '') return head
-    // An agent writes the `traceparent` for its service itself.
+    // An agent that supports tracing writes the `traceparent` for its service itself.
     if (upstream.readsTrace === true)
       return withField(head, TRACE_FIELD, formatTraceparent(attempt))
     return withTraceparent(head, attempt, options.parent !== undefined)
   }
 
-  /** The attempt has failed, and another may follow. */
+  /** Ends the current attempt as failed, and prepares for the next. */
   failed(reason: string): void {
     this.endAttempt(0, reason)
     this.attempt = { traceId: this.traceId, spanId: newSpanId() }
   }
 
-  /** The upstream has sent its whole response. */
+  /** Records that the upstream has sent its complete response. */
   responded(): void {
     this.endMs ??= this.nowMs()
   }
 
-  /** Bytes after the response. False: they are not the spans of an agent. */
+  /** Parses bytes that follow the response. Returns false if they are not agent spans. */
   received(bytes: Uint8Array): boolean {
     const { sentMs, options } = this
     if (sentMs === undefined) return false
@@ -141,7 +144,7 @@ export class RequestTrace {
     if (call === 'more') return true
     this.sentMs = undefined
     if (call === undefined) return false
-    // Both directions are assumed to take the same time.
+    // Assume that latency is the same in both directions.
     const startMs = sentMs + Math.max(0, (this.nowMs() - sentMs - call.durationMs) / 2)
     const { endpointId = '', method } = options.request
     const request = { traceId: this.traceId, startMs, endpointId, method }
@@ -151,7 +154,10 @@ export class RequestTrace {
     return true
   }
 
-  /** The client has its response or connection, or is gone. Only the first call counts. */
+  /**
+   * Ends the trace once the client has its response or connection, or has disconnected. Only the
+   * first call has an effect.
+   */
   ended(outcome: Outcome): void {
     if (this.isOver) return
     this.isOver = true
@@ -173,7 +179,7 @@ export class RequestTrace {
     })
   }
 
-  /** `status` is 0 without a response. */
+  /** `status` is 0 if there was no response. */
   private endAttempt(status: number, error: string | undefined): void {
     const { startMs, attemptCount, options, attempt } = this
     if (startMs === undefined) return
@@ -192,7 +198,7 @@ export class RequestTrace {
     })
   }
 
-  /** 0 without a response. */
+  /** `status` is 0 if there was no response. */
   private common(status: number): SpanAttributes {
     const { request, attributes } = this.options
     const { endpointId = '', method } = request
@@ -207,7 +213,7 @@ export class RequestTrace {
       'server.address': request.host,
       'client.address': this.options.search.namedAddress,
     }
-    // The version of a TLS connection that passes through is between its ends.
+    // Piko cannot see the protocol version inside a TLS or TCP connection.
     if (request.protocol !== 'TLS' && request.protocol !== 'TCP') {
       attributes['network.protocol.version'] = PROTOCOL_VERSIONS[request.protocol]
     }

@@ -6,21 +6,21 @@ import { ENDPOINTS_MAX, RetryAllowance, SAVED_MAX } from './retry-budget.ts'
 
 const SHOP = asRouteKey('shop')
 
-/** An allowance that has only so many of its saved retries left. */
+/** A budget with only the given number of retries left. */
 function allowanceWith(saved: number): RetryAllowance {
   const allowance = new RetryAllowance(new Metrics())
   for (let i = saved; i < SAVED_MAX; i++) allowance.grant(SHOP)
   return allowance
 }
 
-test('RetryAllowance: saved retries cover a burst, and no more', () => {
+test('RetryBudget: the saved balance covers one burst and no more', () => {
   const allowance = allowanceWith(SAVED_MAX)
   for (let i = 0; i < 100; i++) allowance.earn(SHOP)
   const granted = Array.from({ length: SAVED_MAX + 5 }, () => allowance.grant(SHOP))
   expect(granted.filter(Boolean)).toHaveLength(SAVED_MAX)
 })
 
-test('RetryAllowance: in a long outage, retries stay a share of the requests', () => {
+test('RetryBudget: retries stay a fraction of the requests in a long outage', () => {
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 2_000 }), (failures) => {
       const allowance = allowanceWith(10)
@@ -34,7 +34,7 @@ test('RetryAllowance: in a long outage, retries stay a share of the requests', (
   )
 })
 
-test('RetryAllowance: a failure of every fifth request always gets its retry', () => {
+test('RetryBudget: always grants retries if one request in five fails', () => {
   const allowance = allowanceWith(1)
   const granted = Array.from({ length: 1_000 }, (_, i) => {
     allowance.earn(SHOP)
@@ -43,7 +43,7 @@ test('RetryAllowance: a failure of every fifth request always gets its retry', (
   expect(granted).not.toContain(false)
 })
 
-test('RetryAllowance: retries that were granted and denied are counted', async () => {
+test('RetryBudget: counts granted and denied retries', async () => {
   const metrics = new Metrics()
   const allowance = new RetryAllowance(metrics)
   const granted = Array.from({ length: 1_001 }, () => allowance.grant(SHOP))
@@ -55,14 +55,14 @@ test('RetryAllowance: retries that were granted and denied are counted', async (
   expect(text).toContain('piko_proxy_retries_total{result="denied"} 1')
 })
 
-test('RetryAllowance: an endpoint neither spends nor earns the retries of another', () => {
+test('RetryBudget: each endpoint has its own balance', () => {
   const allowance = allowanceWith(0)
   const other = asRouteKey('other')
   for (let i = 0; i < 100; i++) allowance.earn(other)
   expect([allowance.grant(SHOP), allowance.grant(other)]).toEqual([false, true])
 })
 
-test('RetryAllowance: it remembers a bounded number of endpoints', () => {
+test('RetryBudget: tracks a bounded number of endpoints', () => {
   const allowance = allowanceWith(0)
   for (let i = 1; i < ENDPOINTS_MAX; i++) allowance.grant(asRouteKey(`e${i}`))
   expect(allowance.grant(SHOP)).toBe(false)

@@ -3,43 +3,48 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { BoundedMap } from '../../std/bounded-map.ts'
 
-/** Retries per request in the long run: they add at most a fifth to the load. */
+/** The long-run ratio of retries to requests, so retries add at most 20% load. */
 const SHARE = 0.2
 
-/** The most retries that are saved up: as many as are commonly in flight to a node that dies. */
+/**
+ * The maximum retry balance: about the number of requests that are in flight to a node when it
+ * dies.
+ */
 export const SAVED_MAX = 1_000
 
-/** Beyond so many endpoints that have spent retries, the one that began first is forgotten. */
+/**
+ * The number of endpoints with a depleted balance to track. Beyond it, the oldest entry is evicted.
+ */
 export const ENDPOINTS_MAX = 10_000
 
 /**
- * Limits the load that retries add: each request earns a share of a retry, each retry costs one. A
- * short burst of failures is covered by the saved retries; in a long outage retries stay a fraction
- * of the requests instead of multiplying them. Each endpoint has its own account, so that one that
- * fails cannot spend what others need. Needs no clock.
+ * A retry budget: each request earns a fraction of a retry, and each retry costs one. The saved
+ * balance covers a short burst of failures. In a long outage, retries stay a fraction of the
+ * requests instead of multiplying them. Each endpoint has its own balance, so a failing endpoint
+ * cannot starve the others. No clock is needed.
  */
 export class RetryAllowance {
   private readonly sent: Counter
   private readonly denied: Counter
-  /** Only of endpoints that have less than SAVED_MAX. */
+  /** Holds only endpoints whose balance is below BALANCE_MAX. */
   private readonly saved = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
       'piko_proxy_retries_total',
-      'Requests that were to be sent to another upstream after one failed.',
+      'Retries on another upstream after a failure, by whether they were sent or denied.',
       ['result'],
     )
     this.sent = total.with('sent')
     this.denied = total.with('denied')
   }
 
-  /** Requests that were sent once more. */
+  /** The number of retries sent. */
   get sentCount(): number {
     return this.sent.value
   }
 
-  /** A request has arrived. */
+  /** Credits the budget for a new request. */
   earn(routeKey: RouteKey): void {
     const saved = this.saved.size === 0 ? undefined : this.saved.get(routeKey)
     if (saved === undefined) return
@@ -47,7 +52,7 @@ export class RetryAllowance {
     else this.saved.set(routeKey, saved + SHARE)
   }
 
-  /** Whether a request may be sent once more. */
+  /** Spends budget on one retry. Returns false if it is exhausted. */
   grant(routeKey: RouteKey): boolean {
     const saved = this.saved.get(routeKey) ?? SAVED_MAX
     if (saved < 1) {

@@ -24,7 +24,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A tunnel of this node with so much in flight. */
+/** A local tunnel with the given number of in-flight requests. */
 function tunnel(streamCount = 0): LocalUpstream {
   return Object.assign(fakeUpstream(), {
     streamCount,
@@ -41,7 +41,7 @@ interface Relayed {
   readonly serviceUnreachable: ServiceUnreachable
 }
 
-/** A router among nodes that a test plays. */
+/** A router with simulated peer nodes. */
 function world() {
   const registry = new EndpointRegistry()
   const inFlight = new Map<string, number>()
@@ -76,7 +76,7 @@ function world() {
 
 const search = () => routeTo('')
 
-test('Router: a tunnel of this node is taken before another node', () => {
+test('Router: prefers a local tunnel to another node', () => {
   const { registry, router, join, relayed } = world()
   join('n2', 1)
   const own = tunnel(100)
@@ -85,14 +85,14 @@ test('Router: a tunnel of this node is taken before another node', () => {
   expect(relayed).toEqual([])
 })
 
-test('Router: of the tunnels here the one with the least in flight is taken', () => {
+test('Router: picks the local tunnel with the fewest in-flight requests', () => {
   const { registry, router } = world()
   const idle = tunnel(0)
   for (const each of [tunnel(3), idle, tunnel(1)]) registry.add(E, each)
   expect([router.pick(search()), router.pick(search())]).toEqual([idle, idle])
 })
 
-test('Router: without a tunnel here the request is relayed, and counted', async () => {
+test('Router: relays and counts the request if there is no local tunnel', async () => {
   const { router, join, relayed, relayUpstream, metrics } = world()
   join('n2', 1)
   expect(router.pick(search())).toBe(relayUpstream)
@@ -108,7 +108,7 @@ test('Router: without a tunnel here the request is relayed, and counted', async 
 test.each([
   ['relays-traces', true],
   ['', false],
-])('Router: a node that announced "%s" is told which span a request belongs to: %s', (is, told) => {
+])('Router: a node with the features "%s" is sent the trace context: %s', (is, told) => {
   const { router, join, relayed } = world()
   join('n2', 1, is)
   const attempt = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16) }
@@ -116,7 +116,7 @@ test.each([
   expect(relayed[0]?.preamble.trace).toEqual(told ? attempt : undefined)
 })
 
-test('Router: of two nodes the one with less in flight per upstream is taken', () => {
+test('Router: picks the node with the fewest in-flight requests per upstream', () => {
   const { router, join, relayed, inFlight } = world()
   join('n2', 1)
   join('n3', 10)
@@ -138,7 +138,7 @@ test('Router: each node is tried once', () => {
   expect(one.triedNodes).toEqual(new Set(['n2', 'n3']))
 })
 
-test('Router: a node with another upstream is tried again when the first is unreachable', () => {
+test('Router: retries the same node after an unreachable service if it has another upstream', () => {
   const { router, join, relayed } = world()
   join('n2', 2)
   const one = search()
@@ -148,7 +148,7 @@ test('Router: a node with another upstream is tried again when the first is unre
   expect(relayed).toHaveLength(2)
 })
 
-test('Router: a node whose service is unreachable is passed over for a while', () => {
+test('Router: temporarily ejects a node whose service is unreachable', () => {
   const { router, join, relayed } = world()
   join('n2', 1)
   router.pick(search())
@@ -158,7 +158,7 @@ test('Router: a node whose service is unreachable is passed over for a while', (
   expect(router.pick({ ...search(), healthyOnly: true })).toBeDefined()
 })
 
-test('Router: a tunnel whose service is unreachable comes behind other nodes', () => {
+test('Router: prefers other nodes to a local tunnel whose service is unreachable', () => {
   const { registry, router, join, relayUpstream } = world()
   const bad = tunnel()
   registry.add(E, bad)
@@ -169,7 +169,7 @@ test('Router: a tunnel whose service is unreachable comes behind other nodes', (
   expect(router.pick(search())).toBe(relayUpstream)
 })
 
-test('Router: an endpoint is served by tunnels here and by other nodes', () => {
+test('Router: an endpoint counts as served if it has local or remote upstreams', () => {
   const { registry, router, join } = world()
   expect(router.isServed(E)).toBe(false)
   const remove = registry.add(E, tunnel())
@@ -180,7 +180,7 @@ test('Router: an endpoint is served by tunnels here and by other nodes', () => {
   expect(router.isServed(E)).toBe(true)
 })
 
-test('Router: the endpoint of a node that is lost has disappeared recently', () => {
+test('Router: expects an endpoint to reappear after its node becomes unreachable', () => {
   const { router, table, join } = world()
   expect(router.mayAppear(search())).toBe(false)
   join('n2', 1)
@@ -189,7 +189,7 @@ test('Router: the endpoint of a node that is lost has disappeared recently', () 
   expect(router.mayAppear(search())).toBe(true)
 })
 
-test('Router: a held request resumes when its endpoint appears, and once', () => {
+test('Router: resumes a held request exactly once when its endpoint appears', () => {
   const { router } = world()
   const resumed: string[] = []
   expect(router.hold(E, () => resumed.push('e'))).toBe(performance.now() + HOLD_MS)
@@ -200,7 +200,7 @@ test('Router: a held request resumes when its endpoint appears, and once', () =>
   expect(resumed).toEqual(['e', 'f'])
 })
 
-test('Router: requests that wait are bounded, for each endpoint and in all', () => {
+test('Router: limits held requests per endpoint and in total', () => {
   const { router } = world()
   const waiting = (endpointId: string): boolean =>
     router.hold(asRouteKey(endpointId), () => {}) !== undefined
@@ -210,7 +210,7 @@ test('Router: requests that wait are bounded, for each endpoint and in all', () 
   expect(ofMany.filter(Boolean)).toHaveLength(4_096 - 256)
 })
 
-test('Router: a login goes to a node that keeps logins apart, with its connection', () => {
+test('Router: relays a login with its connection id to a node that isolates logins', () => {
   const { router, join, relayed } = world()
   join('n2', 1, 'connection-id')
   const pinning = new PinnedRequest(E, new PinnedConnection('0'.repeat(32), () => {}))
@@ -220,7 +220,7 @@ test('Router: a login goes to a node that keeps logins apart, with its connectio
   ])
 })
 
-test('Router: the end of a login is told to its node, on a session that stands', () => {
+test('Router: notifies the node of a closed pinned connection only over an existing session', () => {
   const { router, join, relayed, relayUpstream, sessions } = world()
   join('n2', 1, 'connection-id')
   const ended = (): void => {

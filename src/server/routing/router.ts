@@ -21,15 +21,15 @@ export interface RouterOptions {
   readonly table: ClusterTable
   readonly relays: Pick<RelaySessions, 'upstream' | 'leadsTo' | 'inFlight'>
   readonly metrics: Metrics
-  /** How long a request waits for an endpoint that disappeared moments ago. */
+  /** How long to hold a request for an endpoint that has just lost its upstreams. */
   readonly holdMs: number
 }
 
-/** A node that is too old for a request; another one is picked. */
+/** Stands in for a node that is too old to handle the request, so that another one is picked. */
 const TAKES_NOTHING: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
 
 /**
- * Finds an upstream for a request: one that is connected to this node, else a node that has one.
+ * Finds an upstream for a request: a local tunnel if there is one, or else a node that has one.
  * Each node is tried once.
  */
 export class Router {
@@ -64,7 +64,8 @@ export class Router {
       table,
       relay: (node, search, pinning) => this.relay(node, search, pinning),
       tell: (node, routeKey, pinning) => {
-        // No session is opened for it: a node without one has nothing to forget, or is gone.
+        // Do not open a session just for this. A node without one either has no pin to release or
+        // is gone.
         if (!this.relays.leadsTo(node.id)) return
         const preamble = {
           routeKey,
@@ -78,7 +79,7 @@ export class Router {
     })
   }
 
-  /** Requests and connections that were relayed to other nodes. */
+  /** The number of requests and connections relayed to other nodes. */
   get relayedCount(): number {
     return [...this.remoteRequests.entries()].reduce((sum, { member }) => sum + member.value, 0)
   }
@@ -112,12 +113,12 @@ export class Router {
     this.pins.ended(routeKey, pin, connectionId)
   }
 
-  /** An endpoint got an upstream, here or on another node. */
+  /** Call when an endpoint gains a local or remote upstream. */
   appeared(routeKey: RouteKey): void {
     this.holds.appeared(routeKey)
   }
 
-  /** An upstream that could not reach its service just now is only picked without another one. */
+  /** An upstream that recently failed to reach its service is picked only as a last resort. */
   pick(search: BalancedSearch): Upstream | undefined {
     const { routeKey, pinning, choice } = search
     if (pinning !== undefined) return this.pins.pick(search, pinning)

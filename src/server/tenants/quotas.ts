@@ -3,22 +3,22 @@ import type { GaugeReading, Metrics } from '../../metrics/metrics.ts'
 import { assert } from '../../std/assert.ts'
 import { ByteRate } from '../upstreams/rate-limiter.ts'
 
-/** A limit of a tenant; the label of `piko_tenant_limits_exceeded_total`. */
+/** A tenant limit, as used in the `limit` label of `piko_tenant_limits_exceeded_total`. */
 export type TenantLimit = 'endpoints' | 'connections' | 'requests' | 'bytes'
 
-/** Ends the count of one item. Called once. */
+/** Releases one unit of quota. Call it once. */
 export type Release = () => void
 
 interface Usage {
   readonly tenantId: string
   limits: TenantConfig['limits']
-  /** Tunnels of each endpoint. */
+  /** The number of tunnels per endpoint. */
   readonly endpoints: Map<string, number>
   connections: number
-  /** Tunnels that only finish their streams, and are not among `connections`. */
+  /** Tunnels that are only finishing their streams. They do not count in `connections`. */
   aside: number
   requests: number
-  /** Undefined without a limit. */
+  /** Undefined if bandwidth is unlimited. */
   rate: ByteRate | undefined
 }
 
@@ -27,23 +27,26 @@ interface Quota {
   readonly limit: number
 }
 
-/** What a process of the node has in use of a tenant's quotas, for the others. */
+/** One process's use of a tenant's quotas, as reported to the node's other processes. */
 export interface TenantUse {
   readonly tenantId: string
-  /** Empty where their number has no limit. */
+  /** Empty if the tenant has no endpoint limit. */
   readonly endpoints: readonly string[]
   readonly connections: number
   readonly requests: number
 }
 
-/** The use of the other processes. */
+/** The combined usage of the other processes. */
 interface OtherUse {
   readonly endpoints: ReadonlySet<string>
   readonly connections: number
   readonly requests: number
 }
 
-/** A tenant with a smaller limit of tunnels may still have so many aside: outages repeat. */
+/**
+ * A tenant may have at least this many draining tunnels even if its tunnel limit is lower, because
+ * outages recur.
+ */
 const ASIDE_TUNNELS_MIN = 8
 
 const NO_USE: OtherUse = { endpoints: new Set(), connections: 0, requests: 0 }
@@ -55,19 +58,22 @@ export interface TenantUsage {
   readonly requests: Quota
 }
 
-/** Counts the use that each tenant makes of this node, and applies the limits of tenants. */
+/** Tracks each tenant's usage of this node and enforces the tenant limits. */
 export class TenantQuotas {
   private readonly usages: Map<string, Usage>
   private readonly exceeded: (tenantId: string, limit: TenantLimit) => void
   private readonly processCount: number
-  /** Other processes of this node count towards the limits; by tenant, known here or not yet. */
+  /**
+   * The usage of this node's other processes, which counts towards the limits. May include tenants
+   * that this process does not know yet.
+   */
   private readonly others = new Map<string, OtherUse>()
-  /** Tenants whose use the other processes have not heard of. */
+  /** Tenants whose usage has not been reported to the other processes yet. */
   private readonly changed = new Set<string>()
 
   /**
-   * `exceeded` is called for each tunnel and request that is refused. `processCount`: the processes
-   * of the node that serve.
+   * `onExceeded` is called for each rejected tunnel and request. `processCount` is the number of
+   * the node's processes that serve traffic.
    */
   constructor(
     tenants: readonly TenantConfig[],
@@ -79,7 +85,7 @@ export class TenantQuotas {
     this.usages = new Map(tenants.map((tenant) => [tenant.id, this.unused(tenant)]))
   }
 
-  /** Quotas with metrics. */
+  /** Creates quotas and registers their metrics. */
   static measured(
     tenants: readonly TenantConfig[],
     metrics: Metrics,
@@ -87,7 +93,7 @@ export class TenantQuotas {
   ): TenantQuotas {
     const exceeded = metrics.counterFamily(
       'piko_tenant_limits_exceeded_total',
-      'Listeners and requests that were refused because of a limit of their tenant.',
+      'Listeners and requests rejected because of a tenant limit.',
       ['tenant', 'limit'],
     )
     const count = (tenantId: string, limit: TenantLimit): void =>
@@ -95,19 +101,21 @@ export class TenantQuotas {
     const quotas = new TenantQuotas(tenants, count, processCount)
     metrics.gauge(
       'piko_tenant_usage',
-      'Use of this node by each tenant, by the limit that applies to it.',
+      "Each tenant's usage of this node, by limit.",
       () => quotas.readings,
     )
     metrics.gauge(
       'piko_tenant_limit',
-      'What each tenant may use of this node, for the limits that are set.',
+      "Each tenant's configured limits on this node.",
       () => limitsOf(quotas.usages.values()),
       'first',
     )
     return quotas
   }
 
-  /** Adds a tenant or changes its limits; undefined deletes it. What is in use stays counted. */
+  /**
+   * Adds or updates a tenant, or deletes it if `tenant` is undefined. Current usage stays counted.
+   */
   setTenant(id: string, tenant: TenantConfig | undefined): void {
     const usage = this.usages.get(id)
     if (usage !== undefined) this.noteIfInUse(usage)
@@ -127,7 +135,7 @@ export class TenantQuotas {
     ])
   }
 
-  /** What each tenant uses of this node, and what it may use; a limit of zero is none. */
+  /** Returns each tenant's usage and limits on this node. A limit of 0 means unlimited. */
   usage(): TenantUsage[] {
     return Array.from(this.usages.values(), ({ tenantId, limits, ...used }) => ({
       tenantId,
@@ -137,7 +145,7 @@ export class TenantQuotas {
     }))
   }
 
-  /** Counts a tunnel, or returns the limit that refuses it. */
+  /** Acquires quota for a tunnel, or returns the limit that was exceeded. */
   openTunnel(tenantId: string, endpointId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
@@ -161,8 +169,9 @@ export class TenantQuotas {
   }
 
   /**
-   * Counts a tunnel that gives its place up and keeps its streams. A tenant may have as many of
-   * those as of others, or its agents could hold any number. Undefined: it has that many.
+   * Counts a tunnel that gives up its slot but keeps its streams. Such draining tunnels are limited
+   * like regular ones, or a tenant's agents could hold any number of them. Returns undefined if the
+   * limit is reached.
    */
   setTunnelAside(tenantId: string): Release | undefined {
     const usage = this.usages.get(tenantId)
@@ -173,7 +182,7 @@ export class TenantQuotas {
     return once(() => void (usage.aside -= 1))
   }
 
-  /** Counts a request or connection of a client, or returns the limit that refuses it. */
+  /** Acquires quota for a client request or connection, or returns the limit that was exceeded. */
   beginRequest(tenantId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
@@ -191,16 +200,17 @@ export class TenantQuotas {
     })
   }
 
-  /** The rate of a tenant's bytes; undefined without a limit. */
+  /** Returns the tenant's bandwidth limiter, or undefined if it is unlimited. */
   rateOf(tenantId: string): ByteRate | undefined {
     return this.usages.get(tenantId)?.rate
   }
 
-  /** What this process uses of the tenants whose use has changed since the last call. */
+  /** Returns this process's usage for each tenant whose usage changed since the last call. */
   changedUse(): TenantUse[] {
     const uses = Array.from(this.changed, (tenantId) => {
       const usage = this.usages.get(tenantId)
-      // Changes without a limit are not told, so nothing of such a tenant may remain elsewhere.
+      // Changes are not reported for unlimited tenants, so clear their usage in the other
+      // processes.
       if (usage === undefined || !isLimited(usage)) return { ...NO_USE, tenantId, endpoints: [] }
       const { limits, endpoints, connections, requests } = usage
       const names = limits.endpoints > 0 ? [...endpoints.keys()] : []
@@ -210,7 +220,7 @@ export class TenantQuotas {
     return uses
   }
 
-  /** Sets what all other processes of the node use of these tenants. */
+  /** Sets the combined usage of the node's other processes for these tenants. */
   othersUse(uses: readonly TenantUse[]): void {
     for (const { tenantId, endpoints, connections, requests } of uses) {
       if (connections + requests === 0) this.others.delete(tenantId)
@@ -218,12 +228,12 @@ export class TenantQuotas {
     }
   }
 
-  /** The other processes have to hear of the use, if it counts towards a limit. */
+  /** Marks the usage for reporting to the other processes, if the tenant has limits. */
   private noteChange(usage: Usage): void {
     if (this.processCount > 1 && isLimited(usage)) this.changed.add(usage.tenantId)
   }
 
-  /** Before and after the limits of a tenant change. */
+  /** Called both before and after a tenant's limits change. */
   private noteIfInUse(usage: Usage): void {
     if (usage.connections + usage.requests > 0) this.noteChange(usage)
   }
@@ -240,7 +250,7 @@ export class TenantQuotas {
     }
   }
 
-  /** Each process of the node lets its part of the bytes pass. */
+  /** Splits the bandwidth limit equally between the node's processes. */
   private newRate({ bytesPerSecond }: TenantConfig['limits']): ByteRate | undefined {
     return bytesPerSecond > 0 ? new ByteRate(bytesPerSecond / this.processCount) : undefined
   }
@@ -251,7 +261,7 @@ export class TenantQuotas {
   }
 }
 
-/** A limit of zero is none. */
+/** Builds the gauge readings for the configured limits, omitting those that are 0 (unlimited). */
 function limitsOf(usages: Iterable<Usage>): GaugeReading {
   return Array.from(usages)
     .flatMap(({ tenantId: tenant, limits }) => [
@@ -262,7 +272,7 @@ function limitsOf(usages: Iterable<Usage>): GaugeReading {
     .filter(({ value }) => value > 0)
 }
 
-/** Endpoints with a tunnel to any process of the node. */
+/** Counts the endpoints that have a tunnel to any of the node's processes. */
 function endpointCount({ endpoints }: Usage, others: OtherUse): number {
   let count = endpoints.size
   for (const endpointId of others.endpoints) if (!endpoints.has(endpointId)) count += 1
@@ -271,7 +281,7 @@ function endpointCount({ endpoints }: Usage, others: OtherUse): number {
 
 function closeTunnel(usage: Usage, endpointId: string): void {
   const tunnels = usage.endpoints.get(endpointId) ?? 0
-  assert(tunnels > 0, 'a closed tunnel was counted')
+  assert(tunnels > 0, 'a tunnel is counted before it is closed')
   usage.connections -= 1
   if (tunnels === 1) usage.endpoints.delete(endpointId)
   else usage.endpoints.set(endpointId, tunnels - 1)
@@ -281,7 +291,7 @@ function isLimited({ limits }: Usage): boolean {
   return limits.endpoints + limits.connections + limits.requestsInFlight > 0
 }
 
-/** Zero is no limit. */
+/** A limit of 0 means unlimited. */
 function isReached(limit: number, count: number): boolean {
   return limit > 0 && count >= limit
 }

@@ -3,27 +3,27 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { ROUTE_KEY_BYTES_MAX, endpointIdError } from '../../net/endpoint-id.ts'
 import { routeKeyOf, shownName } from './route-key.ts'
 
-test('RouteKey: without a tenant it is the endpoint id; each tenant has its own keys', () => {
+test('RouteKey: equals the endpoint id without a tenant, and differs between tenants', () => {
   expect(routeKeyOf('', 'orders')).toBe('orders')
   const keys = [routeKeyOf('', 'orders'), routeKeyOf('acme', 'orders'), routeKeyOf('b', 'orders')]
   expect(new Set(keys).size).toBe(3)
   expect(shownName(routeKeyOf('acme', 'orders'))).toBe('acme/orders')
 })
 
-test('RouteKey: the compiler refuses an endpoint id in the place of a route key', () => {
+test('RouteKey: passing an endpoint id as a route key is a compile error', () => {
   const route = (routeKey: RouteKey): string => routeKey
   // @ts-expect-error an endpoint id may be that of any tenant
   expect(route('orders')).toBe('orders')
 })
 
-test('endpointIdError: an id that spells the route key of a tenant is refused', () => {
+test("endpointIdError: rejects an id that looks like a tenant's route key", () => {
   expect(endpointIdError(routeKeyOf('acme', 'orders'), '')).toBe(
     'endpoint id has control characters',
   )
   expect(endpointIdError('', '')).toBe('endpoint id is empty')
 })
 
-test('endpointIdError: the limit holds for the bytes of the route key', () => {
+test('endpointIdError: the length limit applies to the route key in bytes', () => {
   expect(endpointIdError('x'.repeat(ROUTE_KEY_BYTES_MAX), '')).toBeUndefined()
   expect(endpointIdError('ü'.repeat(128), '')).toBe('endpoint id is longer than 255 bytes')
   expect(endpointIdError('x'.repeat(250), 'acme')).toBeUndefined()

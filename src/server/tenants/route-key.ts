@@ -1,30 +1,30 @@
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 
 /**
- * Separates the tenant from the endpoint in a route key. No endpoint id that a listener or a client
- * can send contains it: a tenant's endpoint cannot be named from outside of the tenant.
+ * Separates the tenant from the endpoint in a route key. No endpoint id from a listener or client
+ * can contain it, so a tenant's endpoints cannot be addressed from outside the tenant.
  */
 const SEPARATOR = '\u001f'
 
-/** The route key of a tenant's endpoint; outside of tenants it is the endpoint's id. */
+/** Builds the route key for a tenant's endpoint. Without a tenant, it is just the endpoint id. */
 export function routeKeyOf(tenantId: string, endpointId: string): RouteKey {
   return asRouteKey(tenantPrefix(tenantId) + endpointId)
 }
 
-/** What the route keys of all endpoints of a tenant begin with. */
+/** Returns the prefix that all of a tenant's route keys share. */
 export function tenantPrefix(tenantId: string): string {
   return tenantId === '' ? '' : tenantId + SEPARATOR
 }
 
-/** The tenant and the endpoint of a route key; the tenant is '' outside of tenants. */
+/** Splits a route key into tenant and endpoint. The tenant is empty if there is none. */
 export function splitRouteKey(routeKey: RouteKey): { tenantId: string; endpointId: string } {
   const at = routeKey.indexOf(SEPARATOR)
   return { tenantId: routeKey.slice(0, Math.max(0, at)), endpointId: routeKey.slice(at + 1) }
 }
 
 /**
- * A route key, or a text with one in it, as it is shown to people: `acme/orders`. Tenant ids have
- * no slash.
+ * Formats a route key, or a string that contains one, for display: `acme/orders`. This is
+ * unambiguous because tenant ids cannot contain a slash.
  */
 export function shownName(text: string): string {
   return text.replace(SEPARATOR, '/')

@@ -2,9 +2,11 @@ import type { TenantConfig } from '../../auth/settings.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { routeKeyOf } from './route-key.ts'
 
-/** The tenants of the configuration file, and those that were made at run time. The file wins. */
+/**
+ * The tenants from the config file and those created at run time. The config file takes precedence.
+ */
 export class TenantDirectory {
-  /** Whether tenants have endpoints of their own, or share them all. */
+  /** Whether each tenant has its own endpoint namespace, rather than all sharing one. */
   private readonly hasNamespaces: boolean
   private readonly ofFile: ReadonlyMap<string, TenantConfig>
   private readonly made = new Map<string, TenantConfig>()
@@ -16,7 +18,7 @@ export class TenantDirectory {
     this.hasNamespaces = hasNamespaces
   }
 
-  /** The tenant in the route keys of a tenant's endpoints. */
+  /** Returns the namespace used in a tenant's route keys. */
   namespaceOf(tenantId: string): string {
     return this.hasNamespaces ? tenantId : ''
   }
@@ -33,23 +35,23 @@ export class TenantDirectory {
     return this.ofFile.has(id)
   }
 
-  /** Those of the file first, then the others by id. */
+  /** Lists the config file tenants first, then the others sorted by id. */
   all(): readonly TenantConfig[] {
     const made = [...this.made.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
     return [...this.ofFile.values(), ...made]
   }
 
-  /** Whether any tenant was made at run time. */
+  /** Whether any tenant was created at run time. */
   get hasMade(): boolean {
     return this.made.size > 0
   }
 
-  /** `changed` is called after each `setMade`. */
+  /** Registers a callback that runs after each `setRuntimeTenant`. */
   watch(changed: () => void): void {
     this.watchers.push(changed)
   }
 
-  /** Adds or replaces a tenant that was made at run time; undefined deletes it. */
+  /** Adds or replaces a tenant created at run time, or deletes it if `tenant` is undefined. */
   setMade(id: string, tenant: TenantConfig | undefined, incarnation = ''): void {
     if (tenant === undefined) {
       this.made.delete(id)
@@ -61,12 +63,14 @@ export class TenantDirectory {
     for (const changed of this.watchers) changed()
   }
 
-  /** Tells a tenant that was made at run time from an earlier one with its id. */
+  /**
+   * Returns the value that distinguishes a run-time tenant from an earlier tenant with the same id.
+   */
   incarnationOf(id: string): string | undefined {
     return this.incarnations.get(id)
   }
 
-  /** Whether the tenant of that incarnation was deleted, and another one has its id. */
+  /** Whether that incarnation of the tenant was deleted and its id has been reused. */
   isReplaced(id: string, incarnation: string | undefined): boolean {
     return incarnation !== undefined && (this.incarnations.get(id) ?? incarnation) !== incarnation
   }

@@ -6,7 +6,7 @@ import { AgentAnnouncements, movesFirst, noticeTo, shownAgent } from './agent-an
 
 const ID = 'a'.repeat(32)
 
-test('AgentAnnouncements: a malformed field is ignored, logged and counted', async () => {
+test('AgentAnnouncements: ignores, logs and counts a malformed header', async () => {
   const [logger, metrics] = [new RecordingLogger(), new Metrics()]
   const announcements = new AgentAnnouncements(logger, metrics)
   const about = { 'endpoint-id': 'shop' }
@@ -17,7 +17,7 @@ test('AgentAnnouncements: a malformed field is ignored, logged and counted', asy
   expect(await metrics.text()).toContain('piko_upstreams_announcements_ignored_total 1')
 })
 
-test('AgentAnnouncements: agents that announced themselves get the features of the node', () => {
+test("AgentAnnouncements: sends the node's features to agents that announced themselves", () => {
   const announcements = new AgentAnnouncements(new RecordingLogger(), new Metrics())
   const agent = { 'x-piko-agent': `id="${ID}"` }
   expect(announcements.read({}, {})).toBe(UNANNOUNCED)
@@ -28,7 +28,7 @@ test('AgentAnnouncements: agents that announced themselves get the features of t
   )
 })
 
-test('movesFirst: what an agent announces, or an older build sends', () => {
+test('movesFirst: is true for the announced feature or for the header that older builds send', () => {
   const agent = { ...UNANNOUNCED, features: new Set(['moves-first'] as const) }
   expect([
     movesFirst({}, UNANNOUNCED),
@@ -37,7 +37,7 @@ test('movesFirst: what an agent announces, or an older build sends', () => {
   ]).toEqual([false, true, true])
 })
 
-test('shownAgent: nothing of an agent that announced nothing', () => {
+test('toAgentLogFields: is empty for an agent without an announcement', () => {
   const agent = { ...UNANNOUNCED, listenerId: ID, name: 'web', version: '1.0.0', platform: 'linux' }
   expect(shownAgent(UNANNOUNCED)).toEqual({})
   expect(shownAgent(agent)).toEqual({
@@ -48,7 +48,7 @@ test('shownAgent: nothing of an agent that announced nothing', () => {
   })
 })
 
-test('noticeTo: an agent that reads notices gets all warnings in one field', () => {
+test('buildNoticeHeader: sends all warnings in one header to agents that support notices', () => {
   const reader = { ...UNANNOUNCED, features: new Set(['notices' as const]) }
   expect(noticeTo(reader, ['a', undefined, 'b'])).toEqual({ 'x-piko-notice': 'a; b' })
   expect(noticeTo(reader, [undefined])).toEqual({})

@@ -19,7 +19,7 @@ import type { Metrics } from '../../metrics/metrics.ts'
 
 const NOTHING = {}
 
-/** The announcements of agents and of this node in the handshake of a tunnel. */
+/** Exchanges the agent's and this node's feature announcements in the tunnel handshake. */
 export class AgentAnnouncements {
   private readonly logger: Logger
   private readonly ignored: Counter
@@ -33,8 +33,8 @@ export class AgentAnnouncements {
   }
 
   /**
-   * The agent's announcement. A malformed field is ignored, and the listener is treated as one that
-   * announced nothing: it works as it did before the field existed.
+   * Parses the agent's announcement. A malformed header is ignored, and the listener is then
+   * treated like an older agent that sends none.
    */
   read(headers: IncomingHttpHeaders, about: Readonly<Record<string, string>>): AgentAnnouncement {
     const field = headers[AGENT_FIELD]
@@ -46,14 +46,20 @@ export class AgentAnnouncements {
     return UNANNOUNCED
   }
 
-  /** Fields of the response. An agent that gets this node's features knows that its own count. */
+  /**
+   * Returns the handshake response headers. Receiving the node's features tells the agent that its
+   * own were understood.
+   */
   responseFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
     if (agent === UNANNOUNCED) return NOTHING
     return { [NODE_FEATURES_FIELD]: NODE_FEATURES_VALUE }
   }
 }
 
-/** Warnings for the operator of the agent, as a field of the response, if the agent reads it. */
+/**
+ * Returns the response header that carries warnings to the agent's operator, if the agent supports
+ * it.
+ */
 export function noticeTo(
   agent: AgentAnnouncement,
   warnings: readonly (string | undefined)[],
@@ -63,12 +69,15 @@ export function noticeTo(
   return { [NOTICE_FIELD]: serializeNotice(text) }
 }
 
-/** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
+/**
+ * Whether the listener, when asked to leave, opens its next tunnel before closing this one (make
+ * before break).
+ */
 export function movesFirst(headers: IncomingHttpHeaders, agent: AgentAnnouncement): boolean {
   return headers[CLIENT_FIELD] !== undefined || agent.features.has('moves-first')
 }
 
-/** The fields that logs show of an agent. */
+/** Returns the log fields that describe an agent. */
 export function shownAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
   const { listenerId, name, version, platform } = agent
   if (agent === UNANNOUNCED) return NOTHING

@@ -2,7 +2,7 @@ import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
 import type { Diagnostic } from '../../config/schema/section.ts'
 import { hostNameOf } from '../../std/host-name.ts'
 
-/** The settings that decide whether agents may register at the proxy port. */
+/** The settings that determine whether agents may register on the proxy port. */
 interface AgentHostSettings {
   readonly proxy: { readonly hosts: readonly { readonly host: string }[] }
   readonly upstream: {
@@ -15,8 +15,9 @@ interface AgentHostSettings {
 }
 
 /**
- * The host under which agents register at the proxy port; undefined when they do not. The settings
- * in force may have mistakes that the file has not: keys do not change in a running process.
+ * Returns the host at which agents register on the proxy port, or undefined if they may not. The
+ * active settings are validated again because they can be invalid even if the file is valid: keys
+ * are not reloaded in a running process.
  */
 export function agentHostOf(settings: AgentHostSettings): string | undefined {
   const { shareProxyPort, publicUrl } = settings.upstream
@@ -24,20 +25,20 @@ export function agentHostOf(settings: AgentHostSettings): string | undefined {
   return isShared ? hostOf(publicUrl) : undefined
 }
 
-/** The reasons why `upstream.share_proxy_port` is refused. */
+/** Validates `upstream.share_proxy_port`. */
 export function* agentHostMistakes({ proxy, upstream }: AgentHostSettings): Iterable<Diagnostic> {
   if (!upstream.shareProxyPort) return
   const host = hostOf(upstream.publicUrl)
   if (host === '' || host.includes('*')) {
-    yield mistake('needs upstream.public_url with one host, such as https://piko.example.com')
+    yield mistake('needs upstream.public_url with a single host, such as https://piko.example.com')
   } else if (proxy.hosts.some((rule) => rule.host === host)) {
-    yield mistake(`keeps ${host} for agents: remove it from proxy.hosts`)
+    yield mistake(`reserves ${host} for agents: remove it from proxy.hosts`)
   }
   if (!isAuthEnabled(upstream.auth) && upstream.tenants.length === 0) {
-    yield mistake('needs keys in upstream.auth: every client could register as an upstream')
+    yield mistake('needs keys in upstream.auth: otherwise any client could register as an upstream')
   }
   if (upstream.tls.clientCas !== '') {
-    yield mistake('would let agents in without the certificates of upstream.tls.client_cas')
+    yield mistake('would let agents bypass the client certificates that upstream.tls.client_cas requires')
   }
 }
 

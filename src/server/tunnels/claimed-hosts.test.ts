@@ -13,7 +13,7 @@ const SHOP = routeKeyOf('acme', 'shop')
 const WIKI = routeKeyOf('acme', 'wiki')
 const HOST = 'app.example'
 
-/** The claims of a node `n1` whose operator has a rule for one host. */
+/** The host claims of node `n1`, which has a configured rule for one host. */
 function claimedHosts() {
   const claims = new HostClaims()
   const logger = new RecordingLogger()
@@ -30,7 +30,7 @@ function claimedHosts() {
   return { claims, hosts, logger, leadsTo }
 }
 
-test('ClaimedHosts: a claim lasts as long as one of its tunnels, and a moment more', () => {
+test('ClaimedHosts: a claim lasts until shortly after its last tunnel closes', () => {
   const { hosts, leadsTo } = claimedHosts()
   const [first, second] = [hosts.open([HOST], SHOP), hosts.open([HOST], SHOP)]
   first()
@@ -43,7 +43,7 @@ test('ClaimedHosts: a claim lasts as long as one of its tunnels, and a moment mo
   expect(leadsTo(HOST)).toBeUndefined()
 })
 
-test('ClaimedHosts: of two endpoints the lower one wins, and the other one is told', () => {
+test('ClaimedHosts: the lower of two endpoints wins, and the other gets a warning', () => {
   const { hosts, logger, leadsTo } = claimedHosts()
   hosts.open([HOST], WIKI)
   expect([logger.messages, hosts.adviceOn([HOST], WIKI)]).toEqual([[], undefined])
@@ -57,13 +57,13 @@ test('ClaimedHosts: of two endpoints the lower one wins, and the other one is to
   expect(leadsTo(HOST)).toBe(WIKI)
 })
 
-test('ClaimedHosts: a rule of the operator goes before every claim', () => {
+test("ClaimedHosts: an operator's rule takes precedence over any claim", () => {
   const { hosts } = claimedHosts()
   expect(hosts.adviceOn(['ruled.example'], WIKI)).toBeUndefined()
   expect(hosts.adviceOn(['ruled.example', HOST], SHOP)).toContain(': ruled.example (acme/wiki)')
 })
 
-test('ClaimedHosts: the node announces 10,000 hosts, and logs the next one', () => {
+test('ClaimedHosts: advertises up to 10,000 hosts and logs an error for the next', () => {
   const { hosts, logger, leadsTo } = claimedHosts()
   for (let i = 0; i < 10_000; i++) hosts.open([`a${i}.example`], SHOP)
   expect(logger.messages).toEqual([])

@@ -4,29 +4,32 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { HostTarget } from '../hosts/host-directory.ts'
 import { routeKeyOf, shownName, splitRouteKey } from '../tenants/route-key.ts'
 
-/** How many hosts the listeners of a node may claim together. */
+/** The total number of hosts that a node's listeners may claim. */
 const HOSTS_MAX = 10_000
 
-/** How often the log repeats that a claim has no effect. */
+/** The minimum interval between warnings that a claim has no effect. */
 const REPEAT_MS = 3_600_000
 const REMEMBERED_MAX = 1_000
 
 export interface ClaimedHostsOptions {
-  /** Tells all nodes the endpoint of a host; undefined: no listener here claims it any more. */
+  /**
+   * Advertises a host's endpoint to all nodes. Undefined withdraws it, because no local listener
+   * claims the host any more.
+   */
   readonly advertise: (host: string, routeKey: RouteKey | undefined) => void
   /** See HostDirectory. */
   readonly find: (host: string) => HostTarget | undefined
   /**
-   * How long a claim stays after its last tunnel: the listener may be dialling again, and its
-   * requests must not go to the endpoint that the first label of the host names.
+   * How long a claim outlives its last tunnel. The listener may be reconnecting, and its requests
+   * must not fall back to the endpoint named by the host's first label.
    */
   readonly lingerMs: number
   readonly logger: Logger
 }
 
 /**
- * The hosts that the listeners of this node claim. Of several endpoints for a host the node
- * announces the lowest, as ClusterTable chooses among nodes.
+ * Tracks the hosts that this node's listeners claim. If several endpoints claim a host, the node
+ * advertises the lowest route key, just as ClusterTable does between nodes.
  *
  *     app.customer.com ─▶ { shop: 2 tunnels, wiki: 1 tunnel }     announced: shop
  */
@@ -39,7 +42,7 @@ export class ClaimedHosts {
     this.options = options
   }
 
-  /** A tunnel opened whose listener claims the hosts. The returned call ends its claims. */
+  /** Registers a new tunnel's host claims. Returns a function that releases them. */
   open(hosts: readonly string[], routeKey: RouteKey): () => void {
     const claimed = hosts.filter((host) => this.claim(host, routeKey))
     return () => {
@@ -49,7 +52,7 @@ export class ClaimedHosts {
     }
   }
 
-  /** Warns if a listener here claims the host, but it leads to another endpoint. */
+  /** Warns if a local listener claims the host but it maps to another endpoint. */
   check(host: string): void {
     for (const routeKey of this.tunnels.get(host)?.keys() ?? []) {
       const advice = this.adviceOn([host], routeKey)
@@ -58,7 +61,10 @@ export class ClaimedHosts {
     }
   }
 
-  /** A warning about claimed hosts that lead to other endpoints; undefined when there are none. */
+  /**
+   * Returns a warning listing the claimed hosts that map to other endpoints, or undefined if there
+   * are none.
+   */
   adviceOn(hosts: readonly string[], routeKey: RouteKey): string | undefined {
     const own = splitRouteKey(routeKey)
     const lost = hosts.flatMap((host) => {

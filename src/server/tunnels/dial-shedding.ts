@@ -1,10 +1,13 @@
 import { performance } from 'node:perf_hooks'
 import type { UpstreamError } from './upstream-errors.ts'
 
-/** The node decides anew after this time. */
+/** How often the shedding decision is re-evaluated. */
 const PERIOD_MS = 1_000
 
-/** A node sheds while its event loop is this busy, and so many first tunnels come in a second. */
+/**
+ * The node sheds load while event-loop utilization and the rate of first dials are both at or above
+ * these thresholds.
+ */
 const BUSY_SHARE = 0.9
 export const FIRST_DIALS_PER_SECOND = 50
 
@@ -15,26 +18,27 @@ export const SHED: UpstreamError = {
 }
 
 /**
- * Decides when a node refuses listeners that have a tunnel to another node, in favour of those that
- * have none. A node that is busy with requests alone refuses none: that may last.
+ * Load shedding for tunnel handshakes. An overloaded node refuses listeners that already have a
+ * tunnel to another node, in favour of those that have none. A node that is busy only with requests
+ * refuses nothing, since that load may last indefinitely.
  */
 export class DialShedding {
-  private readonly busyMs: () => number
+  private readonly getBusyMs: () => number
   private period = { sinceMs: 0, busyMs: 0, firstDials: 0 }
   private wasCrowded = false
 
-  /** `busyMs`: how long the event loop has worked so far. */
-  constructor(busyMs = (): number => performance.eventLoopUtilization().active) {
-    this.busyMs = busyMs
+  /** `getBusyMs` returns the event loop's total active time so far. */
+  constructor(getBusyMs = (): number => performance.eventLoopUtilization().active) {
+    this.getBusyMs = getBusyMs
   }
 
-  /** A listener without a tunnel has dialled, with a valid token. */
+  /** Records a dial with a valid token from a listener that has no tunnel yet. */
   firstDialled(nowMs: number): void {
     this.review(nowMs)
     this.period.firstDials += 1
   }
 
-  /** Whether further tunnels are refused now. */
+  /** Whether additional tunnels are currently refused. */
   isOn(nowMs: number): boolean {
     this.review(nowMs)
     return this.wasCrowded
@@ -44,7 +48,7 @@ export class DialShedding {
     const { sinceMs, firstDials } = this.period
     const elapsedMs = nowMs - sinceMs
     if (elapsedMs < PERIOD_MS) return
-    const busyMs = this.busyMs()
+    const busyMs = this.getBusyMs()
     this.wasCrowded =
       busyMs - this.period.busyMs >= elapsedMs * BUSY_SHARE &&
       firstDials * 1_000 >= elapsedMs * FIRST_DIALS_PER_SECOND

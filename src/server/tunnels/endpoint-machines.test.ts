@@ -5,7 +5,7 @@ import { EndpointMachines } from './endpoint-machines.ts'
 
 const ORDERS = asRouteKey('orders')
 
-test('EndpointMachines: a further machine is logged once, and told to its listener', () => {
+test('EndpointMachines: logs a second machine once and reports it to the listener', () => {
   const logger = new RecordingLogger()
   const machines = new EndpointMachines(logger)
   machines.opened(ORDERS, { name: 'vm1' }, {})

@@ -4,16 +4,16 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
 
-/** The most endpoints that are remembered as logged. */
+/** The number of already logged endpoints to remember. */
 const REMEMBERED_MAX = 1_000
 
 /**
- * Notices when an endpoint has listeners on several machines. That is right for replicas; for two
- * developers who chose the same name it explains why each sees only some of the requests.
+ * Detects endpoints that have listeners on several machines. That is expected for replicas, but if
+ * two developers picked the same name, it explains why each sees only some of the requests.
  */
 export class EndpointMachines {
   private readonly logger: Logger
-  /** The number of tunnels to this node by the name of the machine, for each endpoint. */
+  /** For each endpoint, the number of local tunnels by machine name. */
   private readonly machines = new Map<RouteKey, Map<string, number>>()
   private readonly logged = new BoundedSet<RouteKey>(REMEMBERED_MAX)
 
@@ -21,7 +21,10 @@ export class EndpointMachines {
     this.logger = logger
   }
 
-  /** The field of the response that tells a listener of other machines; none without them. */
+  /**
+   * Returns the response header that tells a listener how many other machines serve its endpoint,
+   * if any do.
+   */
   fieldFor(
     routeKey: RouteKey,
     agent: Pick<AgentAnnouncement, 'name'>,
@@ -31,8 +34,8 @@ export class EndpointMachines {
   }
 
   /**
-   * Counts a tunnel, and logs the first one from a further machine with the fields `about`. The
-   * returned function ends the count.
+   * Counts a tunnel, and logs the first time that a second machine serves the endpoint. Returns a
+   * function that removes the tunnel from the count.
    */
   opened(
     routeKey: RouteKey,
@@ -40,7 +43,7 @@ export class EndpointMachines {
     about: Readonly<Record<string, string>>,
   ): () => void {
     const { name } = agent
-    // The Go Piko's agents do not name their machine.
+    // Go Piko agents do not report a machine name.
     if (name === '') return () => {}
     const machines = this.machines.get(routeKey) ?? new Map<string, number>()
     this.machines.set(routeKey, machines)

@@ -3,7 +3,7 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { EndpointNameAdvice } from './endpoint-name-advice.ts'
 
-/** Advice of a node that serves these endpoints. */
+/** The warnings of a node that serves these endpoints. */
 function advice(served: readonly string[] = []) {
   const logger = new RecordingLogger()
   const variants = (prefix: string, endpointId: string): string[] =>
@@ -14,7 +14,7 @@ function advice(served: readonly string[] = []) {
   return { advice: new EndpointNameAdvice(variants, logger), logger }
 }
 
-test('EndpointNameAdvice: an id that no host name can name is warned about, once', () => {
+test('EndpointNameWarnings: warns once about an id that is not a valid host label', () => {
   const { advice: names, logger } = advice()
   for (let i = 0; i < 3; i++) names.registered(asRouteKey('a b'), 'a b', { 'endpoint-id': 'a b' })
   names.registered(asRouteKey('shop'), 'shop', {})
@@ -23,7 +23,7 @@ test('EndpointNameAdvice: an id that no host name can name is warned about, once
   ])
 })
 
-test('EndpointNameAdvice: an id that differs from others by case only is warned about', () => {
+test('EndpointNameWarnings: warns about an id that differs from others only by case', () => {
   const { advice: names, logger } = advice(['Shop', 'shop', 'SHOP', 'sHOP', 'shoP'])
   names.registered(asRouteKey('shop'), 'shop', {})
   expect(logger.messages).toEqual([
@@ -32,7 +32,7 @@ test('EndpointNameAdvice: an id that differs from others by case only is warned 
   ])
 })
 
-test('EndpointNameAdvice: tenants are kept apart', () => {
+test('EndpointNameWarnings: compares ids only within a tenant', () => {
   const { advice: names, logger } = advice(['acme\u001fShop', 'shop'])
   names.registered(asRouteKey('other\u001fshop'), 'shop', {})
   expect(logger.messages).toEqual([])
@@ -40,14 +40,14 @@ test('EndpointNameAdvice: tenants are kept apart', () => {
   expect(logger.messages.length).toBe(1)
 })
 
-test('EndpointNameAdvice: warnings come again when very many endpoints were warned about', () => {
+test('EndpointNameWarnings: warns again after the set of reported endpoints overflows', () => {
   const { advice: names, logger } = advice()
   for (let i = 0; i <= 1_000; i++) names.registered(asRouteKey(`a ${i}`), `a ${i}`, {})
   names.registered(asRouteKey('a 0'), 'a 0', {})
   expect(logger.messages.length).toBe(1_002)
 })
 
-test('EndpointNameAdvice: for agents there is advice on what only the node knows', () => {
+test('EndpointNameWarnings: agents get only the warnings that they cannot detect themselves', () => {
   const { advice: names } = advice(['Shop'])
   const text = names.adviceOnVariants(asRouteKey('shop'), 'shop')
   expect(text).toContain('differs from Shop by case only')

@@ -3,19 +3,21 @@ import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
 import { isHostLabel, NO_HOST_LABEL } from '../../std/host-label.ts'
 
-/** So many endpoints that were warned about are remembered. */
+/** The number of already reported endpoints to remember. */
 const REMEMBERED_MAX = 1_000
 
-/** Ids that one piece of advice names. */
+/** The maximum number of ids listed in one warning. */
 const SHOWN_MAX = 3
 
-/** Ids of served endpoints that differ from `endpointId` by case only; see ClusterTable. */
+/**
+ * Returns the ids of served endpoints that differ from `endpointId` only by case. See ClusterTable.
+ */
 export type CaseVariants = (prefix: string, endpointId: string) => readonly string[]
 
 /**
- * Warns about endpoint ids that clients cannot name by a host: those that no label of a host name
- * can be, and those that differ from another id by case only. Nothing is refused because of that:
- * the field x-piko-endpoint names every id exactly.
+ * Warns about endpoint ids that cannot be addressed by host name: those that are not valid DNS
+ * labels, and those that differ from another id only by case. They are not rejected, because the
+ * x-piko-endpoint header can address any id exactly.
  */
 export class EndpointNameAdvice {
   private readonly caseVariants: CaseVariants
@@ -27,10 +29,7 @@ export class EndpointNameAdvice {
     this.logger = logger
   }
 
-  /**
-   * Logs the advice on an endpoint that a listener has registered, once for each name that nodes
-   * route by, with the fields `about`.
-   */
+  /** Logs any warning for a newly registered endpoint, once per route key. */
   registered(
     routeKey: RouteKey,
     endpointId: string,
@@ -43,8 +42,8 @@ export class EndpointNameAdvice {
   }
 
   /**
-   * That the endpoint differs from others by case, which only this node can know. That no host can
-   * name an id the agent knows by itself.
+   * Returns a warning if the endpoint differs from others only by case. Only the node can know
+   * this, whereas the agent detects invalid DNS labels itself.
    */
   adviceOnVariants(routeKey: RouteKey, endpointId: string): string | undefined {
     const variants = this.caseVariants(routeKey.slice(0, -endpointId.length), endpointId)
@@ -52,8 +51,8 @@ export class EndpointNameAdvice {
     const shown = variants.slice(0, SHOWN_MAX).join(', ')
     const more = variants.length > SHOWN_MAX ? ', …' : ''
     return (
-      `this endpoint differs from ${shown}${more} by case only: ` +
-      'clients have to name it in x-piko-endpoint'
+      `this endpoint differs from ${shown}${more} by case only: clients must select it with ` +
+        'x-piko-endpoint'
     )
   }
 }

@@ -4,7 +4,7 @@ import { ExpectedListeners } from './expected-listeners.ts'
 
 const LISTENER = { routeKey: asRouteKey('shop'), listenerId: 'a1' }
 
-test('ExpectedListeners: a listener is expected for half a minute, under its endpoint', () => {
+test('ExpectedListeners: expects a listener for 30 s, on its own endpoint only', () => {
   const expected = new ExpectedListeners()
   expected.add([LISTENER], 0)
   expect(expected.has(LISTENER, 29_999)).toBe(true)
@@ -12,7 +12,7 @@ test('ExpectedListeners: a listener is expected for half a minute, under its end
   expect(expected.has(LISTENER, 30_000)).toBe(false)
 })
 
-test('ExpectedListeners: one that is asked again is expected for longer', () => {
+test('ExpectedListeners: adding a listener again extends its expiry', () => {
   const expected = new ExpectedListeners()
   expected.add([LISTENER], 0)
   expected.add([LISTENER], 20_000)

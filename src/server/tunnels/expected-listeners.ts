@@ -1,22 +1,21 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 
-/** The listener of a tunnel. */
+/** Identifies a tunnel's listener. */
 export interface ListenerName {
-  /** The name that nodes route by. */
   readonly routeKey: RouteKey
-  /** '' of agents that announce none: they are told apart by their endpoint. */
+  /** Empty for agents that announce no id. Those are identified by their endpoint alone. */
   readonly listenerId: string
 }
 
-/** Longer than a listener takes to dial again after it was asked to. */
+/** Longer than a listener takes to reconnect after it is asked to. */
 const EXPECTED_MS = 30_000
 
 /**
- * The listeners that one worker of a node has asked to dial again, as another worker knows them.
- * They name the node as one that they avoid, and are welcome nevertheless.
+ * The listeners that another worker of this node has asked to reconnect. They list this node in
+ * `x-piko-avoid`, but must be accepted anyway.
  */
 export class ExpectedListeners {
-  /** Until when each is expected, oldest first. */
+  /** When each entry expires, oldest first. */
   private readonly untilMs = new Map<string, number>()
 
   add(listeners: readonly ListenerName[], nowMs: number): void {

@@ -40,13 +40,13 @@ interface WorldOptions {
   readonly maxTunnels?: number
 }
 
-/** A handshake of a node with fakes for what it asks. */
+/** A Handshake with fake dependencies. */
 class World {
-  /** Reasons that were counted. */
+  /** The denial reasons that were counted. */
   readonly refused: RefusalReason[] = []
   /** Limits that were exceeded. */
   readonly exceeded: string[] = []
-  /** The clients in whose lines tokens waited. */
+  /** The keys of the verification queues that tokens used. */
   readonly lines: string[] = []
   readonly limits: TunnelLimits
   readonly handshake: Handshake
@@ -102,7 +102,7 @@ class World {
     return this.handshake.authorize(request(url, fields), '192.0.2.1')
   }
 
-  /** Both steps, for a listener that is authorized. */
+  /** Runs `authorize` and `register` for an authorized listener. */
   async register(url: string, fields = {}): Promise<Registration | UpstreamError> {
     const authorized = await this.authorize(url, fields)
     if ('error' in authorized) return expect.fail(authorized.error)
@@ -136,17 +136,17 @@ test.each([
   ['/piko/v1/upstream/%zz', 400, 'endpoint id is not valid percent-encoding'],
   ['/piko/v1/upstream/a%1fb', 400, 'endpoint id has control characters'],
   [`/piko/v1/upstream/${'a'.repeat(256)}`, 400, 'endpoint id is longer than 255 bytes'],
-])('Handshake: %s is refused with %i %s', async (url, status, error) => {
+])('Handshake: rejects %s with %i %s', async (url, status, error) => {
   expect(await new World().authorize(url)).toEqual({ status, error })
 })
 
-test('Handshake: a page of another site is refused', async () => {
+test('Handshake: rejects a request from a disallowed origin', async () => {
   const world = new World({ foreignOrigin: 'origin not allowed' })
   const refusal = { status: 403, error: 'origin not allowed' }
   expect(await world.authorize('/piko/v1/upstream/shop')).toEqual(refusal)
 })
 
-test('Handshake: a token that is refused is a 401', async () => {
+test('Handshake: returns 401 for a rejected token', async () => {
   const world = new World({ identity: { refused: 'expired-token' } })
   const refusal = { status: 401, error: 'expired token' }
   expect(await world.authorize('/piko/v1/upstream/shop')).toMatchObject(refusal)
@@ -160,7 +160,7 @@ test.each([
   ['app.customer.com', 'acme', undefined],
   ['www.customer.com', 'acme', 'host not permitted: www.customer.com'],
   ['app.customer.com', 'other', 'host not permitted: app.customer.com'],
-])('Handshake: a token decides over the claim of %s by the tenant "%s"', async (...row) => {
+])('Handshake: checks the host claim %s against the token and the tenant "%s"', async (...row) => {
   const [hosts, tenantId, error] = row
   const world = new World({ identity: { grant: GRANT, tenantId } })
   const outcome = await world.authorize('/piko/v1/upstream/shop', { [HOSTS]: hosts })
@@ -168,7 +168,7 @@ test.each([
   else expect(outcome).toEqual({ status: 403, error })
 })
 
-test('Handshake: hosts cannot be claimed without a token, nor by a malformed field', async () => {
+test('Handshake: rejects host claims without a token or in a malformed header', async () => {
   const world = new World()
   const claim = async (hosts: string) =>
     world.authorize('/piko/v1/upstream/shop', { [HOSTS]: hosts })
@@ -176,7 +176,7 @@ test('Handshake: hosts cannot be claimed without a token, nor by a malformed fie
   expect(await claim('app customer')).toEqual({ status: 400, error: `invalid ${HOSTS}` })
 })
 
-test('Handshake: a token is good for the endpoints that it names', async () => {
+test('Handshake: a token permits only the endpoints that it lists', async () => {
   const world = new World({ identity: { grant: GRANT } })
   expect(await world.authorize('/piko/v1/upstream/team-a')).toMatchObject({ endpointId: 'team-a' })
   expect(await world.authorize('/piko/v1/upstream/wiki')).toMatchObject({
@@ -186,7 +186,7 @@ test('Handshake: a token is good for the endpoints that it names', async () => {
   expect(world.refused).toEqual(['endpoint-not-permitted'])
 })
 
-test('Handshake: the name of a tenant counts for the length of its endpoints', async () => {
+test('Handshake: the tenant id counts towards the endpoint id length limit', async () => {
   const url = `/piko/v1/upstream/${'a'.repeat(251)}`
   const identity = { tenantId: 'acme' }
   expect(await new World({ identity }).authorize(url)).toMatchObject({ status: 400 })
@@ -194,7 +194,7 @@ test('Handshake: the name of a tenant counts for the length of its endpoints', a
   expect(await shared.authorize(url)).toMatchObject({ identity: { tenantId: 'acme' } })
 })
 
-test('Handshake: a registration has everything that is known of the listener', async () => {
+test("Handshake: the registration contains the listener's details", async () => {
   const world = new World({ identity: { grant: GRANT, tenantId: 'acme' }, liveNodes: 1 })
   const agent = `id="${LISTENER_ID}", name="web", features=(moves-first)`
   const registration = await world.register('/piko/v1/upstream/shop', { 'x-piko-agent': agent })
@@ -211,7 +211,7 @@ test('Handshake: a registration has everything that is known of the listener', a
   })
 })
 
-test('Handshake: the next token of a tunnel is refused for a block or another tenant', async () => {
+test('Handshake: rejects a renewed token for a blocked endpoint or a different tenant', async () => {
   const world = new World({ identity: { grant: GRANT } })
   const registration = await world.register('/piko/v1/upstream/shop')
   const next = (changed) => world.handshake.reauthorize({ ...registration, ...changed }, 'Bearer x')
@@ -220,7 +220,7 @@ test('Handshake: the next token of a tunnel is refused for a block or another te
   expect(next({ tenantId: 'acme' })).toMatchObject({ error: 'unknown tenant' })
 })
 
-test('Handshake: renewed tokens wait in a line for each client, apart from dials', async () => {
+test('Handshake: renewed tokens use a per-client verification queue, separate from dials', async () => {
   const world = new World({ identity: { grant: GRANT } })
   const registration = await world.register('/piko/v1/upstream/shop')
   for (const clientIp of [registration.clientIp, '2001:db8::1', '2001:db8::2']) {
@@ -230,7 +230,7 @@ test('Handshake: renewed tokens wait in a line for each client, apart from dials
   expect(world.lines[2]).toBe(world.lines[3])
 })
 
-test('Handshake: a listener that announces nothing waits for the end of its tunnel', async () => {
+test('Handshake: a listener without an announcement does not move before its tunnel closes', async () => {
   const world = new World({ liveNodes: 2 })
   const registration = await world.register('/piko/v1/upstream/shop')
   expect(registration).toMatchObject({
@@ -243,12 +243,12 @@ test('Handshake: a listener that announces nothing waits for the end of its tunn
   expect(older).toMatchObject({ movesFirst: true })
 })
 
-test('Handshake: tenants that share endpoints are routed by the names that they use', async () => {
+test('Handshake: without tenant namespaces, the route key is the plain endpoint id', async () => {
   const world = new World({ identity: { tenantId: 'acme' }, tenantNamespaces: false })
   expect(await world.register('/piko/v1/upstream/shop')).toMatchObject({ routeKey: 'shop' })
 })
 
-test('Handshake: a leaving node sends listeners elsewhere, whatever the limits', async () => {
+test('Handshake: a draining node sends listeners elsewhere before it checks any limit', async () => {
   const world = new World({ liveNodes: 2, maxTunnels: 1 })
   world.limits.opened('192.0.2.9')
   world.handshake.leave()
@@ -257,11 +257,11 @@ test('Handshake: a leaving node sends listeners elsewhere, whatever the limits',
     error: 'node is leaving',
     fields: { 'x-piko-other-nodes': '2' },
   })
-  // The place of the listener comes before the limits.
+  // Placement is checked before the limits.
   expect(world.exceeded).toEqual([])
 })
 
-test('Handshake: a second tunnel of a listener is sent to another node', async () => {
+test("Handshake: sends a listener's second tunnel to another node", async () => {
   const world = new World({ liveNodes: 3, hasJustOpened: true })
   expect(await world.register('/piko/v1/upstream/shop')).toEqual({
     status: 503,
@@ -270,17 +270,17 @@ test('Handshake: a second tunnel of a listener is sent to another node', async (
   })
 })
 
-test('Handshake: a node that has as many tunnels as it may refuses with 503', async () => {
+test("Handshake: returns 503 at the node's tunnel limit", async () => {
   const world = new World({ identity: { tenantId: 'acme' }, maxTunnels: 1 })
   const ended = world.limits.opened('192.0.2.9')
   const refusal = { status: 503, error: 'too many tunnels on this node' }
   expect(await world.register('/piko/v1/upstream/shop')).toEqual(refusal)
   ended()
-  // Nothing was counted for the tenant: its one endpoint is free.
+  // Nothing was counted for the tenant, so its single endpoint slot is free.
   expect(await world.register('/piko/v1/upstream/wiki')).toMatchObject({ tenantId: 'acme' })
 })
 
-test('Handshake: a tenant has as many endpoints and tunnels as it may', async () => {
+test("Handshake: enforces a tenant's endpoint and tunnel limits", async () => {
   const world = new World({ identity: { tenantId: 'acme' } })
   const first = await world.register('/piko/v1/upstream/shop')
   const another = await world.register('/piko/v1/upstream/wiki')
@@ -296,7 +296,7 @@ test('Handshake: a tenant has as many endpoints and tunnels as it may', async ()
   expect(await world.register('/piko/v1/upstream/shop')).toMatchObject({ status: 429 })
 })
 
-test('Handshake: the listener of a blocked endpoint is told to try again', async () => {
+test('Handshake: returns a retryable 503 for a blocked endpoint', async () => {
   const refusal = await new World().register('/piko/v1/upstream/blocked')
   expect(refusal).toEqual({ status: 503, error: 'endpoint is blocked', kind: 'request' })
 })

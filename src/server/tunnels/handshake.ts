@@ -25,51 +25,50 @@ import type { TunnelSet } from './tunnel-set.ts'
 import type { AdmittedToken } from './tunnel-token.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
-/** The route that listeners register at, and the protocol's first name for it. */
+/** The listener registration route, and its legacy alias. */
 const LISTENER_ROUTE = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\/([^/?]+)(?:\?.*)?$/
 
-/** A listener that may register for the endpoint. */
+/** A listener that is authorized to register for an endpoint. */
 export interface Authorized {
   readonly endpointId: string
-  /** Hosts that lead to the endpoint (x-piko-hosts). */
+  /** The hosts that the listener claims for the endpoint (x-piko-hosts). */
   readonly hosts: readonly string[]
   readonly identity: Identity
 }
 
-/** A listener that gets a tunnel, as it is known from its request. */
+/** An accepted listener, as described by its handshake request. */
 export interface Registration extends AdmittedToken {
-  /** As the listener names it. */
+  /** The endpoint id as the listener sent it. */
   readonly endpointId: string
   readonly hosts: readonly string[]
-  /** The name that nodes route by. */
   readonly routeKey: RouteKey
-  /** '' outside of tenants. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** The listener sends fresh tokens on the tunnel. */
+  /** Whether the listener renews its token over the open tunnel. */
   readonly renewsToken: boolean
-  /** As trusted proxies name it. */
+  /** The client IP, as reported by trusted proxies. */
   readonly clientIp: string
-  /** 0 behind a proxy that names the address alone. */
+  /** 0 behind a proxy that reports only the address. */
   readonly clientPort: number
   readonly agent: AgentAnnouncement
   readonly movesFirst: boolean
-  /** The listener wants to be asked to dial again when there are more nodes. */
+  /** Whether the listener wants to be asked to reconnect when more nodes join. */
   readonly isSoleTunnel: boolean
-  /** The tunnel replaces one that its node asked the listener to leave. */
+  /** Whether the tunnel replaces one that the listener was asked to leave. */
   readonly isMove: boolean
-  /** Ends the tunnel's count against the limits of its tenant; idempotent. */
+  /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   readonly release: Release
 }
 
 export interface HandshakeOptions {
   readonly gate: PortGate
-  /** Which web pages may register. */
+  /** Decides which web origins may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
   readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
-  /** The hosts that the listeners of each tenant may claim. */
+  /** The hosts that each tenant's listeners may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
-  /** The host under which listeners dial the proxy port. None may claim it. */
+  /** The host at which listeners dial the proxy port. No listener may claim it. */
   readonly agentHost?: () => string | undefined
   readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
   readonly placement: Placement
@@ -79,12 +78,12 @@ export interface HandshakeOptions {
 }
 
 /**
- * Decides about a request for a tunnel, in this order:
+ * Decides whether to accept a tunnel request, checking in this order:
  *
- *     authorize   endpoint? ─▶ web page? ─▶ token, tenant ─▶ may listen there?
- *     register    node stays? ─▶ another node? ─▶ limits of tunnels ─▶ limits of the tenant
+ *     authorize   endpoint ─▶ origin ─▶ token, tenant ─▶ permission to listen
+ *     register    node draining ─▶ placement ─▶ tunnel limits ─▶ tenant quota
  *
- * A listener takes no place under a limit before it is authorized.
+ * A listener does not count against any limit until it is authorized.
  */
 export class Handshake {
   private readonly options: HandshakeOptions
@@ -94,7 +93,7 @@ export class Handshake {
     this.options = options
   }
 
-  /** From now on listeners are sent to other nodes. */
+  /** Starts sending new listeners to other nodes. */
   leave(): void {
     this.isLeaving = true
   }
@@ -104,7 +103,7 @@ export class Handshake {
     this.isLeaving = false
   }
 
-  /** The endpoint that the listener may register for, or the reason why it may not. */
+  /** Authorizes a listener for its endpoint, or returns the error to send. */
   authorize(
     request: LocalRequest,
     clientIp: string,
@@ -117,12 +116,13 @@ export class Handshake {
     return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_FIELD]))
   }
 
-  /** Decides about the next token of an open tunnel, by the rules for its first one. */
+  /** Authorizes a renewed token on an open tunnel, using the same rules as the handshake. */
   reauthorize(
     { endpointId, hosts, routeKey, tenantId, clientIp }: Registration,
     authorization: string,
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError> {
-    // A line of its own: bad tokens that others dial with from this address must not end a tunnel.
+    // Use a separate verification queue, so that bad tokens in dials from the same address cannot
+    // cause a tunnel to close.
     const line = `tunnels of ${clientNetwork(clientIp)}`
     const credentials = { ...findCredentials(['authorization', authorization], line), tenantId }
     return whenKnown(this.admit(credentials, endpointId, hosts), (authorized) => {
@@ -132,7 +132,7 @@ export class Handshake {
     })
   }
 
-  /** `hosts` is undefined when the listener's list is malformed. */
+  /** `hosts` is undefined if the listener's host list is malformed. */
   private admit(
     credentials: Credentials,
     endpointId: string,
@@ -153,8 +153,8 @@ export class Handshake {
   }
 
   /**
-   * Counts the tunnel against the limits of its tenant, or gives the reason why this node does not
-   * take it now. `release` of the registration ends the count.
+   * Counts the tunnel against its tenant's quota, or returns why this node cannot accept it now.
+   * The registration's `release` frees the slot.
    */
   register(
     request: LocalRequest,
@@ -198,7 +198,9 @@ export class Handshake {
     }
   }
 
-  /** Like `register`, for a tunnel that gave its place up. Undefined: there is none for it now. */
+  /**
+   * Like `register`, for a tunnel that gave up its slot. Returns undefined if no slot is available.
+   */
   readmit({ tenantId, endpointId, clientIp }: Registration): Release | undefined {
     const { limits, quotas } = this.options
     if (this.isLeaving || limits.refusal(clientIp) !== undefined) return undefined
@@ -210,7 +212,10 @@ export class Handshake {
     return { grant: identity.grant, ...tokenTerm(this.options.gate.expiryOf(identity)) }
   }
 
-  /** Only a token can permit a host. Tenants sign theirs, so the node's settings limit them. */
+  /**
+   * Checks the listener's host claims. Only a token can permit a host. Tenants sign their own
+   * tokens, so the node's settings restrict them further.
+   */
   private refusalOfHosts(
     hosts: readonly string[],
     { grant, tenantId }: Identity,
@@ -240,7 +245,7 @@ export class Handshake {
   }
 }
 
-/** The endpoint that the path names, percent-decoded; else the reason why there is none. */
+/** Returns the percent-decoded endpoint id from the path, or the error to send. */
 function endpointOf(url: string): string | UpstreamError {
   const segment = LISTENER_ROUTE.exec(url)?.[1]
   if (segment === undefined) {

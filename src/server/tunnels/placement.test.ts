@@ -5,7 +5,7 @@ import type { TunnelSet } from './tunnel-set.ts'
 
 const LISTENER = { routeKey: asRouteKey('shop'), listenerId: 'a'.repeat(32) }
 
-/** A node "n/1" in a cluster of so many live nodes. */
+/** The node "n/1" in a cluster with the given number of live nodes. */
 function placement(liveNodes = 2, hasMost = false): Placement {
   return new Placement(
     'n/1',
@@ -22,7 +22,7 @@ function tunnels({ isRenewing = false, hasJustOpened = false } = {}): TunnelSet 
   } as unknown as TunnelSet
 }
 
-test('Placement: a response names the node, percent-encoded, and the number of live nodes', () => {
+test('Placement: responses carry the percent-encoded node id and the live node count', () => {
   expect(placement(3).fields()).toEqual({ 'x-piko-node': 'n%2F1', 'x-piko-cluster': '3' })
 })
 
@@ -32,7 +32,7 @@ test.each([
   [{ 'x-piko-wants-nodes': '3' }, 2, true],
   [{ 'x-piko-wants-nodes': '3' }, 3, false],
   [{ 'x-piko-wants-nodes': 'many' }, 1, false],
-])('Placement: a listener with %j in a cluster of %i is short of nodes: %s', (...row) => {
+])('Placement: a listener sending %j to a cluster of %i wants more nodes: %s', (...row) => {
   const [headers, liveNodes, isShort] = row
   expect(placement(liveNodes).isShortOfNodes(headers)).toBe(isShort)
 })
@@ -41,17 +41,17 @@ test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: %j avoids this node'
   const headers = { 'x-piko-avoid': nodes }
   const why = placement().whyElsewhere(headers, LISTENER, tunnels())
   expect(why).toBe('the listener avoids this node')
-  // Unless it was asked to dial again with a fresh token: to any node.
+  // A listener that was asked to reconnect with a fresh token may use any node.
   const renewing = tunnels({ isRenewing: true, hasJustOpened: true })
   expect(placement().whyElsewhere(headers, LISTENER, renewing)).toBeUndefined()
 })
 
-test('Placement: a listener that avoids others is taken', () => {
+test('Placement: accepts a listener that avoids only other nodes', () => {
   const headers = { 'x-piko-avoid': 'n2,n%2F11,n/1' }
   expect(placement().whyElsewhere(headers, LISTENER, tunnels())).toBeUndefined()
 })
 
-test('Placement: a second tunnel right after the first belongs to another node', () => {
+test('Placement: sends a second tunnel opened right after the first to another node', () => {
   const opened = tunnels({ hasJustOpened: true })
   expect(placement(2).whyElsewhere({}, LISTENER, opened)).toBe(
     'the listener has a tunnel to this node',
@@ -60,25 +60,25 @@ test('Placement: a second tunnel right after the first belongs to another node',
   expect(placement(2).whyElsewhere({}, LISTENER, tunnels())).toBeUndefined()
 })
 
-test('Placement: a listener that holds tunnels here on purpose gets more of them', () => {
+test('Placement: accepts extra tunnels from a listener that holds them deliberately', () => {
   const headers = { 'x-piko-holds': '3' }
   const opened = tunnels({ hasJustOpened: true })
   expect(placement().whyElsewhere(headers, LISTENER, opened)).toBeUndefined()
 })
 
-test('Placement: the node with the most tunnels takes only the first of a holding listener', () => {
+test("Placement: the node with the most tunnels accepts only a holding listener's first tunnel", () => {
   const why = (set: TunnelSet) =>
     placement(2, true).whyElsewhere({ 'x-piko-holds': '0' }, LISTENER, set)
   expect(why(tunnels())).toBeUndefined()
   expect(why(tunnels({ hasJustOpened: true }))).toBe('the listener has a tunnel to this node')
 })
 
-test('Placement: a refusal tells how many other nodes there are; a leaving node is none', () => {
+test('Placement: a refusal reports the number of other nodes, not counting a draining node', () => {
   expect(placement(3).elsewhereFields(false)).toEqual({ 'x-piko-other-nodes': '2' })
   expect(placement(3).elsewhereFields(true)).toEqual({ 'x-piko-other-nodes': '3' })
 })
 
-test('Placement: a listener that holds several tunnels here is stuck, for a few seconds', () => {
+test('Placement: a listener that holds several tunnels here counts as stuck for a few seconds', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const node = placement()

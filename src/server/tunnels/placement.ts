@@ -12,19 +12,22 @@ import type { ListenerName } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { DialledListeners } from './upstream-demand.ts'
 
-/** For listeners without the field. */
+/** The default for listeners that do not send `x-piko-wants-nodes`. */
 const WANTED_NODES = 2
 
-/** From so many held tunnels on, a listener will hardly reach another node by itself. */
+/** A listener that holds this many tunnels here is unlikely to reach another node without help. */
 const STUCK_HOLDS = 3
-/** Longer than a listener waits between two dials. */
+/** Longer than the interval between a listener's dials. */
 const STUCK_MS = 4_000
-/** Counting the tunnels of all nodes is too costly for each dial of a crowd. */
+/**
+ * How long to cache `hasMostTunnels`. Counting all nodes' tunnels on every dial of a reconnect
+ * storm would be too expensive.
+ */
 const COUNTED_MS = 250
 
 /**
- * The fields by which the tunnels of one listener come to lead to different nodes: behind a load
- * balancer a listener cannot choose a node, it can only dial again.
+ * Handles the handshake headers that spread a listener's tunnels across nodes. Behind a load
+ * balancer a listener cannot choose a node, so it can only be refused and dial again.
  */
 export class Placement implements DialledListeners {
   private readonly node: string
@@ -34,19 +37,19 @@ export class Placement implements DialledListeners {
   private stuckAtMs = Number.NEGATIVE_INFINITY
   movedHereMs = Number.NEGATIVE_INFINITY
 
-  /** `hasMost` tells whether this node has more tunnels than each of the others. */
+  /** `hasMostTunnels` reports whether this node has more tunnels than every other node. */
   constructor(nodeId: string, liveNodes: () => number, hasMost: () => boolean) {
     this.hasMost = hasMost
     this.node = encodeURIComponent(nodeId)
     this.liveNodes = liveNodes
   }
 
-  /** Whether there is no other node. */
+  /** Whether this is the only live node. */
   private get isAlone(): boolean {
     return this.liveNodes() < 2
   }
 
-  /** A listener with a valid token dialled this node. */
+  /** Records a dial from a listener with a valid token. */
   dialled(headers: IncomingHttpHeaders): void {
     if (Number(headers[HOLDS_FIELD]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
     if (this.isMove(headers)) this.movedHereMs = performance.now()
@@ -56,35 +59,38 @@ export class Placement implements DialledListeners {
     return performance.now() - this.stuckAtMs < STUCK_MS
   }
 
-  /** Fields of every response to a handshake. */
+  /** The headers for every handshake response. */
   fields(): Readonly<Record<string, string>> {
     return { [NODE_FIELD]: this.node, [CLUSTER_FIELD]: String(this.liveNodes()) }
   }
 
-  /** Whether the listener wants to be asked to dial again when there are more nodes. */
+  /**
+   * Whether the listener wants more nodes than are live, and so should be asked to reconnect when
+   * one joins.
+   */
   isShortOfNodes(headers: IncomingHttpHeaders): boolean {
     return this.liveNodes() < Number(headers[WANTS_NODES_FIELD] ?? WANTED_NODES)
   }
 
   /**
-   * Whether the listener takes a second tunnel to this node on purpose: a load balancer that picks
-   * the node with the fewest connections leads nowhere else until there are more here.
+   * Whether the listener deliberately opens extra tunnels to this node. A least-connections load
+   * balancer keeps choosing this node until it has more connections.
    */
   private isHolding(headers: IncomingHttpHeaders): boolean {
     return headers[HOLDS_FIELD] !== undefined
   }
 
-  /** Whether the tunnel replaces one that its node asked the listener to leave. */
+  /** Whether the tunnel replaces one that the listener was asked to leave. */
   isMove(headers: IncomingHttpHeaders): boolean {
     return headers[MOVES_FIELD] !== undefined
   }
 
-  /** Whether the listener has a tunnel to another node, which it keeps. */
+  /** Whether this is an additional tunnel: the listener already has one, and is keeping it. */
   isFurther(headers: IncomingHttpHeaders): boolean {
     return !this.isMove(headers) && (headers[AVOID_FIELD] !== undefined || this.isHolding(headers))
   }
 
-  /** The reason why a tunnel of the listener belongs to another node, if it does. */
+  /** Returns why the listener should connect to another node instead, or undefined to accept it. */
   whyElsewhere(
     headers: IncomingHttpHeaders,
     listener: ListenerName,
@@ -101,8 +107,9 @@ export class Placement implements DialledListeners {
   }
 
   /**
-   * A load balancer by least connections does not choose the node with the most. So the listener
-   * comes here for another reason, such as a URL of this node alone, and more tunnels do not help.
+   * A least-connections load balancer never chooses the node with the most tunnels. If this node
+   * has the most, the listener came for another reason, such as a URL that points only here, and
+   * extra tunnels will not help.
    */
   private get isHoldingInVain(): boolean {
     const nowMs = performance.now()
@@ -111,12 +118,15 @@ export class Placement implements DialledListeners {
     return this.most.isTrue
   }
 
-  /** Fields of a refusal that sends the listener elsewhere. A leaving node is not counted. */
+  /**
+   * The headers for a response that sends the listener elsewhere. A draining node is already
+   * excluded from the live count.
+   */
   elsewhereFields(isLeaving: boolean): Readonly<Record<string, string>> {
     return { [OTHER_NODES_FIELD]: String(this.liveNodes() - (isLeaving ? 0 : 1)) }
   }
 
-  /** Whether the listener wants another node than this one. */
+  /** Whether the listener asks to avoid this node. */
   private isAvoided(headers: IncomingHttpHeaders): boolean {
     const nodes = headers[AVOID_FIELD]
     return typeof nodes === 'string' && nodes.split(',').some((node) => node.trim() === this.node)

@@ -3,13 +3,13 @@ import { isHostLabel } from '../../std/host-label.ts'
 import { domainsOf } from '../../auth/settings.ts'
 
 export interface PublicUrlOptions {
-  /** `proxy.public_url`: `https://*.piko.example.com`; '' without one. */
+  /** `proxy.public_url`, such as `https://*.piko.example.com`. Empty if it is unset. */
   readonly publicUrl: string
   readonly tenants: { get(id: string): { readonly domains: readonly string[] } | undefined }
 }
 
 /**
- * The URLs of endpoints for clients, which nodes tell listeners:
+ * Builds each endpoint's public URL, which the node reports to its listeners:
  *
  *     public_url                       endpoint `orders`
  *     https://*.piko.example.com       https://orders.piko.example.com
@@ -26,8 +26,8 @@ export class PublicUrls {
   }
 
   /**
-   * The field of the handshake's response; none when no URL leads to the endpoint, or its host is
-   * one of `deadHosts`, which get no certificate.
+   * Returns the handshake response header with the URL. It is omitted if the endpoint has no URL,
+   * or if its host is in `uncertifiedHosts` and so will not get a certificate.
    */
   fieldOf(
     endpoint: {
@@ -51,7 +51,7 @@ export class PublicUrls {
     if (this.publicUrl === '') return undefined
     const url = new URL(this.publicUrl)
     const [domain] = domainsOf(this.tenants.get(tenantId) ?? { domains: [] })
-    // Without a domain, clients name the tenant in a header, which no URL contains.
+    // Without a tenant domain, clients select the tenant with a header, which a URL cannot express.
     if (tenantId !== '' && domain === undefined) return undefined
     const pattern = domain === undefined ? url.hostname : `*.${domain}`
     if (pattern.startsWith('*.')) {

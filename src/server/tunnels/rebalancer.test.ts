@@ -10,7 +10,7 @@ import type { Rebalancing } from './tunnel-set.ts'
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-/** A node with so many upstreams. What it sheds is gone at once. */
+/** A node with the given number of upstreams. Shed upstreams leave immediately. */
 class World {
   readonly logger = new RecordingLogger()
   readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
@@ -24,12 +24,12 @@ class World {
       this.upstreams.stayingCount -= why.count
     },
   }
-  /** What went to a node that sought some, and which endpoints were known to be there. */
+  /** Upstreams sent to a requesting node, and which endpoints it already served. */
   readonly lent: [number, boolean[]][] = []
   readonly listeners = { hasStuckListener: false, movedHereMs: Number.NEGATIVE_INFINITY }
-  /** What the other nodes learn of this one. */
+  /** The gossip keys that this node advertised. */
   readonly advertised: string[] = []
-  /** What was shed, one number each time. */
+  /** The number of upstreams shed in each round. */
   readonly shed: number[] = []
   readonly rebalancer: Rebalancer
 
@@ -47,7 +47,7 @@ class World {
     this.rebalancer.start()
   }
 
-  /** Another node joins with as many upstreams of each endpoint. */
+  /** Adds a peer with the given upstream count for each endpoint. */
   join(id: string, ...counts: number[]): void {
     this.table.joined(id, '10.0.0.2:8003', 0)
     for (const [i, count] of counts.entries()) {
@@ -56,7 +56,7 @@ class World {
   }
 }
 
-test('Rebalancer: a node above its share sheds some every second, down to the threshold', () => {
+test('Rebalancer: an overloaded node sheds upstreams every second until it reaches the threshold', () => {
   const world = new World(100)
   world.join('n2', 20, 20)
   vi.advanceTimersByTime(999)
@@ -76,14 +76,14 @@ test('Rebalancer: a node above its share sheds some every second, down to the th
   expect(world.shed.slice(2).reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(4)
 })
 
-test('Rebalancer: a node alone, or without a threshold, keeps its upstreams', () => {
+test('Rebalancer: sheds nothing on a single node or without a threshold', () => {
   const [alone, off] = [new World(100), new World(100, { threshold: 0 })]
   off.join('n2')
   vi.advanceTimersByTime(10_000)
   expect([alone.shed, off.shed]).toEqual([[], []])
 })
 
-test('Rebalancer: nodes that are unreachable, left or leaving do not count', () => {
+test('Rebalancer: ignores nodes that are unreachable, have left or are leaving', () => {
   const world = new World(100)
   for (const id of ['unreachable', 'left', 'leaving']) world.join(id)
   world.table.unreachable('unreachable', 0)
@@ -93,7 +93,7 @@ test('Rebalancer: nodes that are unreachable, left or leaving do not count', () 
   expect(world.shed).toEqual([])
 })
 
-test('Rebalancer: compares nothing after it was stopped', () => {
+test('Rebalancer: does nothing after it is stopped', () => {
   const world = new World(100)
   world.join('n2')
   world.rebalancer.stop()
@@ -101,7 +101,7 @@ test('Rebalancer: compares nothing after it was stopped', () => {
   expect(world.shed).toEqual([])
 })
 
-test('Rebalancer: a node that seeks upstreams gets some until it has as many as another', () => {
+test('Rebalancer: sends upstreams to a node that requests them until both have the same number', () => {
   const world = new World(45, { threshold: 0 })
   world.join('n2', 29)
   vi.advanceTimersByTime(1_000)
@@ -114,7 +114,7 @@ test('Rebalancer: a node that seeks upstreams gets some until it has as many as 
   expect([world.lent.length, world.shed]).toEqual([1, []])
 })
 
-test('Rebalancer: only the node with the fewest upstreams seeks some, and it lends none', () => {
+test('Rebalancer: only the node with the fewest upstreams requests more, and it gives none away', () => {
   const [middle, least] = [new World(45), new World(28)]
   for (const world of [middle, least]) {
     world.listeners.hasStuckListener = true
@@ -128,11 +128,11 @@ test('Rebalancer: only the node with the fewest upstreams seeks some, and it len
   }
   vi.advanceTimersByTime(1_000)
   expect([middle.advertised, least.advertised]).toEqual([[], ['seeks_upstreams true']])
-  // To n3: n2 is about to learn that it has more.
+  // They go to n3, since n2 is about to learn that it has more.
   expect([middle.lent.map(([count]) => count), least.lent]).toEqual([[6], []])
 })
 
-test('Rebalancer: a node with a listener that finds no other node seeks upstreams', () => {
+test('Rebalancer: requests upstreams while a listener cannot reach another node', () => {
   const world = new World(29)
   world.join('n2', 30)
   world.listeners.hasStuckListener = true

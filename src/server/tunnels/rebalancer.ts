@@ -10,10 +10,10 @@ import type { Logger } from '../../log/logger.ts'
 import type { Rebalancing, NodeRedial } from './tunnel-set.ts'
 import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
 
-/** How often a node compares itself with the others. */
+/** How often a node compares its load with its peers. */
 const INTERVAL_MS = 1_000
 
-/** The most upstreams that a node sends away at once to a node that seeks some. */
+/** The maximum number of upstreams to send in one round to a node that requests some. */
 const LENT_MAX = 50
 
 export interface RebalancerOptions {
@@ -21,23 +21,24 @@ export interface RebalancerOptions {
   readonly table: ClusterTable
   readonly upstreams: SheddingUpstreams
   readonly listeners: DialledListeners
-  /** Sets a key of this node that the others learn. */
+  /** Advertises one of this node's gossip keys. */
   readonly advertise: (key: string, value: string) => void
   readonly logger: Logger
 }
 
-/** The upstreams of this node, or of one of its workers. */
+/** The upstreams of this node or of one of its workers. */
 export interface SheddingUpstreams {
-  /** Upstreams that were not asked to leave. */
+  /** The number of upstreams that have not been asked to leave. */
   readonly stayingCount: number
   redial(why: Rebalancing): void
-  /** The part of each worker, in a node with workers. */
+  /** Each worker's upstreams, if the node has workers. */
   readonly workers?: readonly SheddingUpstreams[]
 }
 
 /**
- * Sends upstreams to other nodes while this one has far more than its share, or while another node
- * seeks some (UpstreamDemand) and has no more than this one. Otherwise it evens out the workers.
+ * Rebalances upstreams across the cluster. Sends some away while this node has far more than the
+ * average, or while a node with no more than this one requests some (UpstreamDemand). Otherwise it
+ * balances this node's workers.
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
@@ -79,7 +80,10 @@ export class Rebalancer {
     } else upstreams.redial({ reason: 'node-has-too-many', count })
   }
 
-  /** The tunnels of a worker that died are with the others before its successor has started. */
+  /**
+   * Balances the workers. When one dies, its tunnels move to the others before its replacement has
+   * started.
+   */
   private evenOutWorkers(others: readonly number[]): void {
     const { config, upstreams, logger } = this.options
     const { workers } = upstreams
@@ -93,7 +97,7 @@ export class Rebalancer {
     }
   }
 
-  /** Tells the other nodes whether this one seeks upstreams. */
+  /** Advertises whether this node requests upstreams from its peers. */
   private seek(others: readonly number[]): void {
     const seeksUpstreams = this.demand.isOn(performance.now(), () => this.hasFewest(others))
     if (seeksUpstreams === this.seeksUpstreams) return
@@ -101,25 +105,25 @@ export class Rebalancer {
     this.options.advertise(SEEKS_UPSTREAMS_KEY, String(seeksUpstreams))
   }
 
-  /** Load balancers by least connections lead all dials to the node that has the fewest. */
+  /** A least-connections load balancer sends every dial to the node with the fewest tunnels. */
   private hasFewest(others: readonly number[]): boolean {
     const local = this.options.upstreams.stayingCount
     return Math.min(...others) >= local && Math.max(...others) > local
   }
 }
 
-/** Another node, and the number of its tunnels. */
+/** A peer node and its tunnel count. */
 interface Peer {
   readonly node: ClusterNode
   readonly count: number
 }
 
-/** The node that seeks upstreams; of several, for a moment, the one with the fewest. */
+/** Finds the peer that requests upstreams. If several briefly do, picks the one with the fewest. */
 function seekerOf(peers: readonly Peer[]): Peer | undefined {
   return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
-/** The other nodes that upstreams can move to. */
+/** Returns the peers that upstreams can move to. */
 export function stayingPeers(table: ClusterTable): readonly Peer[] {
   const nodes = [...table.nodes()].filter((node) => {
     const isOther = node !== table.localNode && !node.isWorker
@@ -128,14 +132,14 @@ export function stayingPeers(table: ClusterTable): readonly Peer[] {
   return nodes.map((node) => ({ node, count: table.tunnelCountOf(node) }))
 }
 
-/** Whether this node, with all its workers, has more tunnels than each of the other nodes. */
+/** Whether this node, including its workers, has more tunnels than every other node. */
 export function hasMostTunnels(table: ClusterTable): boolean {
   const own = [...table.nodes()].filter((node) => node === table.localNode || node.isWorker)
   const count = own.reduce((sum, node) => sum + table.tunnelCountOf(node), 0)
   return stayingPeers(table).every((peer) => peer.count < count)
 }
 
-/** The tunnels of a node, of all its workers together. */
+/** A node's tunnels across all of its workers. */
 export interface NodeTunnels extends SheddingUpstreams {
   readonly count: number
   redial(why: NodeRedial): void

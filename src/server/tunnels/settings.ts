@@ -13,7 +13,7 @@ import { serverTlsSection, unusedClientTlsSection } from '../../net/tls/settings
 import { allowedOrigins } from '../../net/http/web-page-settings.ts'
 import { authSection, tenantItems, tenantMistakes } from '../../auth/settings.ts'
 
-/** Limits of connections to the upstream port and of tunnels. */
+/** Limits on upstream port connections and on tunnels. */
 const limitsSection = section(
   {
     ...connectionLimitFields,
@@ -21,44 +21,45 @@ const limitsSection = section(
       default: 50_000,
       min: 0,
       reload: 'workers',
-      help: 'Tunnels at once; the next one is refused with 503 and dialled again. 0 is no limit.',
+      help: 'Maximum concurrent tunnels. Further listeners get a 503 and retry. 0 disables the limit.',
     }),
     maxTunnelsPerAddress: integer({
       default: 4_096,
       min: 0,
       reload: 'workers',
       help:
-        'Tunnels at once from one address; the next one is refused with 429 and dialled again. ' +
-        '0 is no limit.',
+        'Maximum concurrent tunnels from one address. Further listeners get a 429 and retry. ' +
+          '0 disables the limit.',
     }),
     floodBanMs: duration({
       default: '10s',
       reload: true,
       help:
-        'How long an address gets no response after one of its tunnels was ended for a flood of ' +
-        'frames that carry nothing, after a head without an end, after more than 20 heads within ' +
-        'a second that were too large or not HTTP, or after more than 100 bad tokens; up to ' +
-        'eight times as long when the flood goes on. 0 turns it off.',
+        'How long an address is banned (gets no response) after it floods a tunnel with ' +
+          'empty frames, sends a request head that never ends, sends more than 20 oversized or ' +
+          'non-HTTP heads within a second, or sends more than 100 bad tokens. The ban grows up ' +
+          'to eightfold if the flood continues. 0 disables bans.',
     }),
     handshakeTimeoutMs: duration({
       default: '10s',
       min: '100ms',
       reload: 'workers',
-      help: 'How long a connection may take to send its request for a tunnel.',
+      help: 'How long a new connection may take to send its tunnel handshake request.',
     }),
     maxMessageBytes: bytes({
       default: '1MiB',
       min: 524_288,
       max: 1_073_741_824,
       reload: 'workers',
-      help: 'Largest WebSocket message taken from a listener.',
+      help: 'Maximum size of a WebSocket message from a listener.',
     }),
     maxStreamsPerTunnel: integer({
       default: 10_000,
       min: 1,
       max: 1_000_000,
       reload: 'workers',
-      help: 'Requests and connections in flight at once on a tunnel; more go to another upstream.',
+      help: 'Maximum concurrent requests and connections per tunnel. Further ones go to another ' +
+        'upstream.',
     }),
     maxUnackedStreams: integer({
       default: 256,
@@ -66,19 +67,19 @@ const limitsSection = section(
       max: 65_536,
       reload: 'workers',
       help:
-        'How many of them may wait until the listener takes them. Listeners of the Go ' +
-        'Piko reset those above 256.',
+        'Maximum streams per tunnel that the listener has not accepted yet. Go Piko ' +
+          'listeners reset streams beyond 256.',
     }),
     maxBufferedBytes: bytes({
       default: '256MiB',
       min: 1_048_576,
       reload: 'workers',
       help:
-        'Bytes of responses that a tunnel may hold while clients do not read them. Beyond it, ' +
-        'the client that holds the most loses streams.',
+        'Maximum response bytes that a tunnel may buffer for slow clients. Beyond this, ' +
+          'streams of the client with the most buffered data are reset.',
     }),
   },
-  { help: 'Limits of connections and tunnels.' },
+  { help: 'Connection and tunnel limits.' },
 )
 
 export type UpstreamLimits = ConfigOf<typeof limitsSection>
@@ -89,22 +90,22 @@ const rebalanceSection = section(
       default: 0,
       min: 0,
       help:
-        'How far above the average of the live nodes this node may be before it sends ' +
-        'upstreams to others: 0.2 is a fifth. 0 turns it off.',
+        "How far this node's upstream count may exceed the average of the live nodes before " +
+          'it sheds upstreams: 0.2 means 20%. 0 disables rebalancing.',
     }),
     shedRate: number({
       default: 0.005,
       min: 0,
       max: 1,
-      help: 'How many upstreams the node sends away each second, as a share of the average.',
+      help: 'Upstreams to shed per second, as a fraction of the average.',
     }),
     minConns: integer({
       default: 50,
       min: 0,
-      help: 'A node with fewer upstreams than this keeps them.',
+      help: 'A node with fewer upstreams than this never sheds any.',
     }),
   },
-  { help: 'How upstreams are spread over the nodes, and over workers, after one has joined.' },
+  { help: 'Rebalancing of upstreams across nodes and workers after one joins.' },
 )
 
 const enrollmentSection = section(
@@ -114,10 +115,10 @@ const enrollmentSection = section(
       min: '2s',
       max: '24h',
       reload: true,
-      help: 'How long a token of an enrolled agent is valid. Agents renew it on their tunnels.',
+      help: "Lifetime of an enrolled agent's token. Agents renew it over their tunnels.",
     }),
   },
-  { help: 'Agents that enroll with a join key.' },
+  { help: 'Settings for agents that enroll with a join key.' },
 )
 
 export const upstreamSection = section(
@@ -130,26 +131,29 @@ export const upstreamSection = section(
     }),
     advertiseAddr: address({
       ifEmpty: 'harmless',
-      help: 'Accepted as in the Go Piko; no other node needs the address of this port.',
+      help: 'Unused; accepted for compatibility with the Go Piko. Other nodes do not need this ' +
+        "port's address.",
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
       reload: true,
-      help: 'URL at which agents reach the upstream ports. The dashboard shows commands with it.',
+      help: 'URL at which agents reach the upstream ports. The dashboard uses it in the commands ' +
+        'it shows.',
     }),
     shareProxyPort: flag({
       reload: true,
       help:
-        'Whether agents may also register at the proxy port, under the host of public_url, with ' +
-        'the keys and limits of this port. It needs keys, and excludes tls.client_cas.',
+        'Whether agents may also register on the proxy port, at the host of public_url. This ' +
+          "port's keys and limits still apply. Requires keys, and cannot be combined with " +
+          'tls.client_cas.',
     }),
     trustedProxies: networks({
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Addresses or networks (10.0.0.0/8) of load balancers in front of this port. Piko takes ' +
-        'the address of an agent from their X-Forwarded-For. For agents at the proxy port, ' +
-        'proxy.trusted_proxies and proxy.trusted_hops apply.',
+        'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of this port. ' +
+          "Piko reads an agent's IP from their X-Forwarded-For. For agents on the proxy port, " +
+          'proxy.trusted_proxies and proxy.trusted_hops apply instead.',
     }),
     trustedHops: trustedHopsField,
     allowedOrigins: allowedOrigins('register as upstreams here'),
@@ -162,14 +166,15 @@ export const upstreamSection = section(
     tenantNamespaces: impliedFlag({
       implied: true,
       help:
-        'Whether each tenant has endpoints of its own. Turned off, all tenants share one set of ' +
-        'names, as in the Go Piko: a tenant can then register for the endpoint of another.',
+        'Whether each tenant has its own endpoint namespace. If disabled, all tenants share ' +
+          "one namespace, as in the Go Piko, and a tenant can register for another tenant's " +
+          'endpoint.',
     }),
     enrollment: enrollmentSection,
     rebalance: rebalanceSection,
   },
   {
-    help: 'The port that agents and SDK programs open their tunnels to.',
+    help: 'The port on which agents and SDK programs open tunnels.',
     check: ({ tenants }) => tenantMistakes(tenants),
   },
 )

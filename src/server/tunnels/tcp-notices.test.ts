@@ -16,7 +16,7 @@ function scene(processCount = 1) {
   }
 }
 
-test('TcpNotices: an endpoint is TCP while all its upstreams say so', () => {
+test('TcpEndpointAdvertiser: advertises an endpoint while all its upstreams are TCP-only', () => {
   const isTcpWith = scene()
   expect(isTcpWith('a', 'tcp-only', 'dials-targets')).toBe(true)
   expect(isTcpWith('a', 'tcp-only', 'connection-per-stream')).toBe(false)
@@ -24,7 +24,7 @@ test('TcpNotices: an endpoint is TCP while all its upstreams say so', () => {
   expect(isTcpWith('a')).toBe(false)
 })
 
-test('TcpNotices: a process tells of its share of the limit, and no more', () => {
+test('TcpEndpointAdvertiser: each process advertises at most its share of the limit', () => {
   const isTcpWith = scene(TCP_ENDPOINTS_MAX / 2)
   expect(['a', 'b', 'c'].map((id) => isTcpWith(id, 'tcp-only'))).toEqual([true, true, false])
 })

@@ -4,22 +4,24 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TlsNoticesOptions } from './tls-notices.ts'
 
 /**
- * How many endpoints of a node are announced as TCP; further ones count as HTTP. A node has a
- * limited number of gossip keys, and routing needs them more.
+ * The maximum number of endpoints that a node advertises as TCP-only. Further ones are treated as
+ * HTTP. A node has a limited number of gossip keys, and routing has priority.
  */
 export const TCP_ENDPOINTS_MAX = 10_000
 
 interface TcpNoticesOptions extends Pick<TlsNoticesOptions, 'registry' | 'membership'> {
-  /** How many processes of the node serve, and share TCP_ENDPOINTS_MAX. */
+  /** The number of the node's serving processes, which split TCP_ENDPOINTS_MAX between them. */
   readonly processCount: number
 }
 
-/** Whether a listener has announced that it serves no HTTP. */
+/** Whether a listener has announced that it does not serve HTTP. */
 export function isTcpOnly({ features }: Pick<AgentAnnouncement, 'features'>): boolean {
   return features.has('tcp-only') || features.has('dials-targets')
 }
 
-/** Tells all nodes of which endpoints this one has only TCP upstreams: they need no certificate. */
+/**
+ * Advertises the endpoints whose local upstreams are all TCP-only, since those need no certificate.
+ */
 export class TcpNotices {
   private readonly options: TcpNoticesOptions
   private readonly told = new Set<RouteKey>()
@@ -29,9 +31,9 @@ export class TcpNotices {
   }
 
   /**
-   * The upstreams of the endpoint on this node have changed. Gossip keeps the order of a node's
-   * keys. So call this before the endpoint is advertised and after it is withdrawn, and no node
-   * takes it for HTTP in between.
+   * Call when the endpoint's local upstreams change. Gossip preserves the order of a node's keys,
+   * so call this before the endpoint is advertised and after it is withdrawn. No node then mistakes
+   * it for HTTP in between.
    */
   update(routeKey: RouteKey): void {
     const { registry, membership, processCount } = this.options

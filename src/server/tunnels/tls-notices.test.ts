@@ -13,7 +13,7 @@ function upstream(feature: 'serves-tls' | 'notices'): LocalUpstream {
   return { agent: { ...UNANNOUNCED, features: new Set([feature]) } } as unknown as LocalUpstream
 }
 
-test('TlsNotices: an endpoint is told while an agent serves TLS, and a moment more', () => {
+test('TlsEndpointAdvertiser: advertises an endpoint until shortly after its last TLS agent disconnects', () => {
   let upstreams = [upstream('notices')]
   const told = new Set<string>()
   const notices = new TlsNotices({
@@ -32,7 +32,7 @@ test('TlsNotices: an endpoint is told while an agent serves TLS, and a moment mo
   expect([...told]).toEqual([])
   become([upstream('notices'), upstream('serves-tls')])
   expect([...told]).toEqual(['tls:shop'])
-  // It dials again in time.
+  // The agent reconnects in time.
   become([])
   vi.advanceTimersByTime(1_999)
   become([upstream('serves-tls')])

@@ -9,13 +9,13 @@ export interface TlsNoticesOptions {
     withdraw(key: string): void
   }
   /**
-   * How long a notice stays after the last agent, which may be dialling again: a client must not
-   * get the certificate of the node meanwhile.
+   * How long the advertisement outlives the last agent. The agent may be reconnecting, and clients
+   * must not be served the node's certificate in the meantime.
    */
   readonly lingerMs: number
 }
 
-/** Tells all nodes which endpoints have services with TLS of their own (`piko agent tls`). */
+/** Advertises the endpoints whose services terminate TLS themselves (`piko agent tls`). */
 export class TlsNotices {
   private readonly options: TlsNoticesOptions
   private readonly told = new Set<RouteKey>()
@@ -24,7 +24,7 @@ export class TlsNotices {
     this.options = options
   }
 
-  /** The upstreams of the endpoint on this node have changed. */
+  /** Call when the endpoint's local upstreams change. */
   update(routeKey: RouteKey): void {
     const { told } = this
     const hasTls = this.hasTls(routeKey)

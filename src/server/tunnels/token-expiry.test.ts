@@ -4,7 +4,7 @@ import { TokenExpiry, tokenTerm } from './token-expiry.ts'
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-/** The events of a token that expires after this time. */
+/** Records the events of a token with the given lifetime. */
 function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   const events: string[] = []
   const expiry = new TokenExpiry(tokenTerm(Date.now() + afterMs), {
@@ -14,7 +14,7 @@ function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   return { events, expiry }
 }
 
-test('TokenExpiry: a token begins to expire in the last 30 s, and not in the last 15 s', () => {
+test('TokenExpiry: reports expiring between 30 s and 15 s before expiry', () => {
   const { events } = watched(3_600_000)
   vi.advanceTimersByTime(3_569_999)
   expect(events).toEqual([])
@@ -30,7 +30,7 @@ test.each([
   [60_000, 12_000],
   [4_000, 1_500],
   [1_000, 600],
-])('TokenExpiry: a token of %i ms begins to expire in its last %i ms', (lifeMs, leadMs) => {
+])('TokenExpiry: a token valid for %i ms is reported as expiring in its last %i ms', (lifeMs, leadMs) => {
   const { events } = watched(lifeMs)
   vi.advanceTimersByTime(lifeMs - leadMs - 1)
   expect(events).toEqual([])
@@ -38,7 +38,7 @@ test.each([
   expect(events).toEqual(['expiring'])
 })
 
-test('TokenExpiry: tokens that expire together say so at different moments', () => {
+test('TokenExpiry: jitters the notifications of tokens that expire together', () => {
   const startMs = Date.now()
   const renewedMs = new Set<number>()
   for (let i = 0; i < 50; i++) {
@@ -51,7 +51,7 @@ test('TokenExpiry: tokens that expire together say so at different moments', () 
   expect(renewedMs.size).toBeGreaterThan(25)
 })
 
-test('TokenExpiry: a token of many weeks is beyond what one timer holds', () => {
+test('TokenExpiry: handles a lifetime beyond the maximum timer delay', () => {
   const weeksMs = 60 * 24 * 3_600_000
   const { events } = watched(weeksMs)
   vi.advanceTimersByTime(weeksMs - 30_001)
@@ -60,13 +60,13 @@ test('TokenExpiry: a token of many weeks is beyond what one timer holds', () => 
   expect(events).toEqual(['expiring', 'expired'])
 })
 
-test('TokenExpiry: a token that has expired is over at once', () => {
+test('TokenExpiry: reports an already expired token immediately', () => {
   const { events } = watched(-1_000)
   vi.advanceTimersByTime(1)
   expect(events).toEqual(['expiring', 'expired'])
 })
 
-test('TokenExpiry: a token without an end needs no timer, and a stop leaves none', () => {
+test('TokenExpiry: sets no timer for a token that never expires, and stop clears all timers', () => {
   watched(Number.POSITIVE_INFINITY)
   expect(vi.getTimerCount()).toBe(0)
   const { expiry, events } = watched(1_000)

@@ -1,34 +1,35 @@
 import { TIMER_MAX_MS } from '../../std/duration.ts'
 
-/** Handles the end of a token. */
+/** Callbacks for a token's expiry. */
 export interface TokenExpiryHandler {
-  /** The token expires soon: a listener that cannot renew it has to dial again. */
+  /** Called shortly before the token expires. A listener that cannot renew it must reconnect. */
   expiring(): void
-  /** The token has expired. Last. */
+  /** Called when the token has expired. No further callbacks follow. */
   expired(): void
 }
 
 /**
- * How long before its end a token is `expiring`: a fifth of its remaining time, at least 1.5 s and
- * at most 30 s. Of a token that lives for two seconds, 1.5 s are too much: then it is 60 %.
+ * How long before expiry a token counts as `expiring`: a fifth of its remaining lifetime, clamped
+ * to between 1.5 s and 30 s. The lead time is also capped at 60% of the lifetime, since 1.5 s would
+ * be too much for a two-second token.
  */
 const LEAD_SHARE = 0.2
 const LEAD_MIN_MS = 1_500
 const LEAD_MAX_MS = 30_000
 const LEAD_SHARE_MAX = 0.6
 
-/** The times of a token, in milliseconds since 1970; infinite for a token without an end. */
+/** A token's schedule, as Unix times in ms. Infinite for a token that never expires. */
 export interface TokenTerm {
-  /** When a listener should send its next token on the open tunnel. */
+  /** When the listener should send a new token over the open tunnel. */
   readonly renewAtMs: number
   readonly expiringAtMs: number
   readonly expiresAtMs: number
 }
 
 /**
- * The times of a token that is admitted now. Its renewal begins after 40 to 50 % of the remaining
- * time, so a listener that sends the same token again is asked ever more often. Tunnels whose
- * tokens expire together do not act together: each draws moments of its own.
+ * Computes the schedule for a token that is accepted now. Renewal is due after 40 to 50% of the
+ * remaining lifetime, so a listener that keeps sending the same token is asked increasingly often.
+ * The times are jittered, so that tunnels whose tokens expire together do not all act at once.
  */
 export function tokenTerm(expiresAtMs: number): TokenTerm {
   const leftMs = expiresAtMs - Date.now()
@@ -41,12 +42,12 @@ export function tokenTerm(expiresAtMs: number): TokenTerm {
   }
 }
 
-/** The whole milliseconds from now until the token is to be renewed. */
+/** Returns the time until renewal is due, in whole milliseconds. */
 export function renewInMs({ renewAtMs }: TokenTerm): number {
   return Math.max(0, Math.round(renewAtMs - Date.now()))
 }
 
-/** Watches the times of one token. */
+/** Runs the expiry timers for one token. */
 export class TokenExpiry {
   readonly term: TokenTerm
   private timer: NodeJS.Timeout | undefined

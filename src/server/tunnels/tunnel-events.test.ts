@@ -34,7 +34,7 @@ function recorded() {
   return { heard, events }
 }
 
-test('TunnelEvents: a listener with several tunnels to the node is one', () => {
+test('TunnelEvents: reports a listener with several tunnels to the node only once', () => {
   const { heard, events } = recorded()
   const ends = [1, 2, 3].map(() => events.opened(registration('a1')))
   for (const end of ends) end(LOST)
@@ -44,7 +44,7 @@ test('TunnelEvents: a listener with several tunnels to the node is one', () => {
   ])
 })
 
-test('TunnelEvents: a tunnel that moves to another node is no event on either', () => {
+test('TunnelEvents: a tunnel that moves to another node emits no event on either node', () => {
   const { heard, events } = recorded()
   const end = events.opened(registration('a1'))
   events.opened(registration('a2', true))
@@ -53,7 +53,7 @@ test('TunnelEvents: a tunnel that moves to another node is no event on either', 
   expect(heard).toEqual([])
 })
 
-test('TunnelEvents: a listener that was asked to move and breaks off is lost', () => {
+test('TunnelEvents: reports a disconnect if a listener that was asked to move fails instead', () => {
   const { heard, events } = recorded()
   events.opened(registration('a1'))({ ...MOVED, code: 'keep-alive-timeout' })
   events.opened(registration('a1'))({ ...MOVED, hasExpired: true })
@@ -63,7 +63,7 @@ test('TunnelEvents: a listener that was asked to move and breaks off is lost', (
   ])
 })
 
-test('TunnelEvents: agents that announce nothing are reported tunnel by tunnel', () => {
+test('TunnelEvents: reports each tunnel separately for agents without an announcement', () => {
   const { heard, events } = recorded()
   const ends = [1, 2].map(() => events.opened(registration('')))
   for (const end of ends) end(MOVED)

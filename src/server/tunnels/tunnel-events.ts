@@ -5,27 +5,26 @@ import type { Registration } from './handshake.ts'
 /** How a tunnel ended. */
 export interface TunnelEnd {
   readonly code: YamuxErrorCode
-  /** The node had asked the listener to open another tunnel instead. */
+  /** Whether the node had asked the listener to open a replacement tunnel. */
   readonly wasAskedToMove: boolean
   readonly hasExpired: boolean
 }
 
 /**
- * Reports the listeners that get a tunnel to this node, or lose it. A tunnel that replaces another
- * one is no event, nor is the end of the one that was replaced: in a rolling restart every tunnel
- * moves. The tunnels of a listener count as one, because it opens several for a moment while it
- * searches for another node.
+ * Emits events when listeners connect to or disconnect from this node. Replacing a tunnel emits
+ * nothing for either the old or the new one, because every tunnel moves in a rolling restart. A
+ * listener's tunnels count as one, because it briefly opens several while looking for another node.
  */
 export class TunnelEvents {
   private readonly emit: (event: NewEvent) => void
-  /** The number of tunnels of each listener that announces an id. */
+  /** The tunnel count of each listener that announces an id. */
   private readonly counts = new Map<string, number>()
 
   constructor(emit: (event: NewEvent) => void) {
     this.emit = emit
   }
 
-  /** The returned call reports the end of the tunnel. */
+  /** Reports a new tunnel. Returns a function that reports its close. */
   opened(registration: Registration): (end: TunnelEnd) => void {
     const { agent, routeKey, endpointId, tenantId, movesFirst, isMove } = registration
     const about = { subject: endpointId, tenantId }
@@ -42,7 +41,10 @@ export class TunnelEvents {
     }
   }
 
-  /** Changes the number of a listener's tunnels; those without an id have one each. */
+  /**
+   * Updates and returns a listener's tunnel count. Each tunnel without a listener id counts as a
+   * separate listener.
+   */
   private count(listener: string, change: 1 | -1): number {
     if (listener === '') return change === 1 ? 1 : 0
     const count = (this.counts.get(listener) ?? 0) + change

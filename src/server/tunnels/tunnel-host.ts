@@ -23,9 +23,9 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
 
-/** Hears when tunnels begin and end. */
+/** Is notified when tunnels open and close. */
 export interface TunnelUsage {
-  /** The returned call ends the time of a tunnel. */
+  /** Returns a function to call when the tunnel closes. */
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
 }
 
@@ -34,7 +34,9 @@ export interface TunnelHostOptions {
   readonly registry: EndpointRegistry
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
-  /** As many again, for the tunnels that take no requests but still have streams. */
+  /**
+   * A second set of the same limits, for tunnels that accept no requests but still have streams.
+   */
   readonly asideLimits: TunnelLimits
   readonly quotas: Pick<TenantQuotas, 'setTunnelAside'>
   readonly claimedHosts: Pick<ClaimedHosts, 'open'>
@@ -47,13 +49,13 @@ export interface TunnelHostOptions {
   readonly runtime: MuxShared
   readonly sessionConfig: TunnelSessionConfig
   readonly outageTimeoutMs: number
-  /** How long requests may go on after the token of their tunnel has expired. */
+  /** How long in-flight requests may continue after their tunnel's token has expired. */
   readonly graceMs: () => number
   readonly metrics: Metrics
   readonly logger: Logger
 }
 
-/** The parts that all tunnels of a node share. */
+/** The dependencies that all of a node's tunnels share. */
 export class TunnelHost {
   readonly options: TunnelHostOptions
   readonly requests: Counter
@@ -63,15 +65,15 @@ export class TunnelHost {
     this.options = options
     this.requests = options.metrics.counter(
       'piko_upstreams_upstream_requests_total',
-      'Requests and connections handed to upstreams of this node.',
+      "Requests and connections forwarded to this node's upstreams.",
     )
     this.serviceUnreachable = options.metrics.counter(
       'piko_upstreams_declined_total',
-      'Requests and connections that upstreams of this node could not hand to their service.',
+      "Requests and connections that this node's upstreams could not deliver to their service.",
     )
   }
 
-  /** Opens the tunnel of a listener that completed the handshake. */
+  /** Opens the tunnel for a listener that has completed the handshake. */
   open(transport: Transport, registration: Registration): void {
     this.options.sessionConfig.own.strain?.sign(performance.now())
     void new RegisteredTunnel(transport, registration, this)
@@ -79,27 +81,28 @@ export class TunnelHost {
 }
 
 /**
- * A tunnel with everything that counts it. What counts it depends on its state:
+ * A tunnel and its bookkeeping. Where it is registered depends on its state:
  *
- *                                                         serves   has left   silent
- *     the registry of upstreams                             x
- *     its place under the limits of node and tenant         x
+ *                                                         serving  has left   silent
+ *     the upstream registry                                 x
+ *     its slot in the node and tenant limits                x
  *     its presence: hosts, machines, features, events       x         x
- *     the set of tunnels, its token                         x         x         x
+ *     the tunnel set and token tracking                     x         x         x
  *
- * So a silent tunnel looks like a lost one, but whatever ends tunnels still finds it. One that has
- * left during its silence gets no presence again: its listener has another tunnel.
+ * A silent tunnel therefore looks like a lost one, but can still be found by anything that closes
+ * tunnels. A tunnel that left while it was silent does not regain its presence, since its listener
+ * has another tunnel.
  */
 class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelHost
   private readonly registration: Registration
-  /** Fields of every line that is logged of the tunnel. */
+  /** The log fields for every message about this tunnel. */
   private readonly about: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
   private readonly token: TunnelToken
-  /** Ends its count under the limits: those of the node, or those for tunnels aside. */
+  /** Releases the tunnel's slot in the node's limits, either the regular or the draining ones. */
   private uncount: () => void
-  /** Ends its count under the limits of its tenant; idempotent. */
+  /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   private release: Release
   private isAside = false
   private unregister = (): void => {}
@@ -224,7 +227,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   expiring(): void {
-    // The next tunnel is opened before this one ends, and must not find its place taken.
+    // The next tunnel opens before this one closes, so free the quota slot for it.
     if (this.registration.movesFirst) this.release()
     this.isRenewing = true
     this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
@@ -237,7 +240,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.tunnel.expire(graceMs())
   }
 
-  /** Makes the tunnel an upstream, and present. */
+  /** Registers the tunnel as an upstream and publishes its presence. */
   private appear(registration: Registration): void {
     const { registry, claimedHosts, endpointMachines, usage, events } = this.host.options
     const { routeKey, hosts, agent, tenantId, endpointId } = registration
@@ -251,7 +254,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.unregister = registry.add(routeKey, this.tunnel)
   }
 
-  /** Undoes `appear`, if that is not done yet. */
+  /** Undoes `publish`. Idempotent. */
   private disappear(code: TunnelEnd['code']): void {
     const { endPresence, hasExpired } = this
     this.endPresence = undefined
@@ -259,7 +262,10 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     endPresence?.({ code, wasAskedToMove: this.isRenewing || this.tunnel.isLeaving, hasExpired })
   }
 
-  /** Leaves its place to the listener's next tunnel. False: too many tunnels have done so. */
+  /**
+   * Moves the tunnel to the draining limits, freeing its slot for the listener's next tunnel.
+   * Returns false if too many tunnels are draining.
+   */
   private stepAside(): boolean {
     if (this.isAside) return true
     const { asideLimits, quotas } = this.host.options

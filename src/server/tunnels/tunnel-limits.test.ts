@@ -16,7 +16,7 @@ function tunnelLimits(options: Partial<TunnelLimitsOptions> = {}) {
   return { limits, exceeded }
 }
 
-test('TunnelLimits: a node has so many tunnels, until one of them ends', () => {
+test('TunnelLimits: refuses tunnels at the node limit until one closes', () => {
   const { limits, exceeded } = tunnelLimits({ maxTunnels: 2 })
   limits.opened('10.0.0.1')
   expect(limits.refusal('10.0.0.2')).toBeUndefined()
@@ -27,7 +27,7 @@ test('TunnelLimits: a node has so many tunnels, until one of them ends', () => {
   expect(limits.refusal('10.0.0.3')).toBeUndefined()
 })
 
-test('TunnelLimits: an address has so many tunnels, until one of them ends', () => {
+test('TunnelLimits: refuses tunnels at the per-address limit until one closes', () => {
   const { limits, exceeded } = tunnelLimits({ maxTunnelsPerAddress: 2 })
   const ends = [limits.opened('10.0.0.1'), limits.opened('10.0.0.1')]
   expect(limits.refusal('10.0.0.1')).toEqual(ADDRESS_FULL)
@@ -40,7 +40,7 @@ test('TunnelLimits: an address has so many tunnels, until one of them ends', () 
   expect(limits.refusal('10.0.0.1')).toBeUndefined()
 })
 
-test('TunnelLimits: exempt networks have as many as the node takes', () => {
+test('TunnelLimits: only the node limit applies to exempt addresses', () => {
   const options = { maxTunnels: 3, maxTunnelsPerAddress: 1, isExempt: (ip) => ip === '10.0.0.1' }
   const { limits, exceeded } = tunnelLimits(options)
   limits.opened('10.0.0.1')
@@ -51,7 +51,7 @@ test('TunnelLimits: exempt networks have as many as the node takes', () => {
   expect(exceeded).toEqual(['max_tunnels 10.0.0.1'])
 })
 
-test('TunnelLimits: 0 is no limit', () => {
+test('TunnelLimits: 0 disables the limits', () => {
   const { limits } = tunnelLimits()
   for (let i = 0; i < 1_000; i++) limits.opened('10.0.0.1')
   expect(limits.refusal('10.0.0.1')).toBeUndefined()

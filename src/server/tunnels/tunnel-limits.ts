@@ -1,20 +1,20 @@
 import type { UpstreamError } from './upstream-errors.ts'
 
 export interface TunnelLimitsOptions {
-  /** Tunnels of the node at once; 0 is no limit. */
+  /** The maximum number of concurrent tunnels on the node. 0 disables the limit. */
   readonly maxTunnels: number
-  /** Tunnels from one address at once; 0 is no limit. */
+  /** The maximum number of concurrent tunnels from one address. 0 disables the limit. */
   readonly maxTunnelsPerAddress: number
-  /** Whether the address has no limit of its own. */
+  /** Whether the address is exempt from the per-address limit. */
   readonly isExempt: (address: string) => boolean
   readonly exceeded: (limit: 'max_tunnels' | 'max_tunnels_per_address', address: string) => void
 }
 
-/** Listeners of every release dial again after these two. */
+/** Listeners of every version retry after these two statuses. */
 const FULL: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
 const GREEDY: UpstreamError = { status: 429, error: 'too many tunnels from this address' }
 
-/** Limits the tunnels of a node, in all and from each address. */
+/** Limits a node's tunnels, in total and per address. */
 export class TunnelLimits {
   private readonly options: TunnelLimitsOptions
   private readonly countByAddress = new Map<string, number>()
@@ -24,7 +24,7 @@ export class TunnelLimits {
     this.options = options
   }
 
-  /** The reason why this address gets no tunnel now; undefined when it gets one. */
+  /** Returns the error to send if a new tunnel from this address would exceed a limit. */
   refusal(address: string): UpstreamError | undefined {
     const { maxTunnels, maxTunnelsPerAddress, exceeded } = this.options
     if (maxTunnels > 0 && this.count >= maxTunnels) {
@@ -38,7 +38,7 @@ export class TunnelLimits {
     return GREEDY
   }
 
-  /** Counts a tunnel that was opened; the returned call, made once, ends the count. */
+  /** Counts a new tunnel. Returns a function that must be called once when it closes. */
   opened(address: string): () => void {
     this.count += 1
     this.countByAddress.set(address, (this.countByAddress.get(address) ?? 0) + 1)

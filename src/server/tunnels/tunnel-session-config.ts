@@ -7,13 +7,16 @@ import {
 import { Strain } from '../../yamux/strain.ts'
 import type { UpstreamLimits } from './settings.ts'
 
-/** Session settings for the listeners of this project, and for others. */
+/**
+ * The yamux session settings for this project's listeners (`native`) and for other implementations
+ * (`foreign`).
+ */
 export interface TunnelSessionConfig {
   readonly own: SessionConfig
   readonly foreign: SessionConfig
 }
 
-/** How often a node measures the round trip time of each tunnel. */
+/** How often the node measures each tunnel's RTT. */
 const RTT_INTERVAL_MS = 30_000
 
 export function tunnelSessionConfig(

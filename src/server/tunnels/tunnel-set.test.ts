@@ -12,7 +12,7 @@ const SHOP = asRouteKey('shop')
 const WIKI = asRouteKey('wiki')
 const LISTENER = { routeKey: SHOP, listenerId: 'a'.repeat(32) }
 
-/** A tunnel that notes what the set asks of it. It never closes by itself. */
+/** A fake tunnel that records the set's calls. It never closes on its own. */
 class FakeTunnel {
   readonly agent
   readonly routeKey: RouteKey
@@ -20,7 +20,7 @@ class FakeTunnel {
   readonly openedMs = performance.now()
   streamCount = 0
   isLeaving = false
-  /** When it was asked to leave, and how. */
+  /** The drain notices received, with their times. */
   readonly notices: { readonly atMs: number; readonly notice: DrainNotice }[] = []
   renewals = 0
   ends = 0
@@ -51,7 +51,7 @@ class FakeTunnel {
 
 type FakeTunnelOptions = ConstructorParameters<typeof FakeTunnel>[0]
 
-/** A set that holds fakes. */
+/** A TunnelSet of fake tunnels. */
 class World {
   readonly metrics = new Metrics()
   readonly set = new TunnelSet(this.metrics)
@@ -62,7 +62,7 @@ class World {
     return tunnel
   }
 
-  /** Resolves when all tunnels are done. */
+  /** Resolves once all tunnels have closed. */
   async stop(options: DrainOptions): Promise<void> {
     this.set.redial({ reason: 'stops', ...options })
     await this.set.untilEmpty()
@@ -77,7 +77,7 @@ class World {
   }
 }
 
-/** The set asks for no more than the fake has. */
+/** The fake implements everything that the set uses. */
 function asTunnel(tunnel: FakeTunnel): Tunnel {
   return tunnel as unknown as Tunnel
 }
@@ -92,7 +92,7 @@ const drainOptions = (more: Partial<DrainOptions> = {}): DrainOptions => ({
   ...more,
 })
 
-test('TunnelSet: counts streams, and the upstreams that were not asked to leave', () => {
+test('TunnelSet: counts streams and the upstreams that have not been asked to leave', () => {
   const world = new World()
   const [first, second] = [world.add(), world.add()]
   first.streamCount = 2
@@ -104,11 +104,11 @@ test('TunnelSet: counts streams, and the upstreams that were not asked to leave'
   expect([world.set.streamCount, world.set.stayingCount]).toEqual([2, 1])
 })
 
-test('TunnelSet: drain is done at once when there are no tunnels', async () => {
+test('TunnelSet: drain completes immediately if there are no tunnels', async () => {
   await expect(new World().stop(drainOptions())).resolves.toBeUndefined()
 })
 
-test('TunnelSet: drain is done when the last tunnel is gone', async () => {
+test('TunnelSet: drain completes when the last tunnel closes', async () => {
   const world = new World()
   const [first, second] = [world.add(), world.add()]
   let isDone = false
@@ -123,7 +123,7 @@ test('TunnelSet: drain is done when the last tunnel is gone', async () => {
   await drained
 })
 
-test('TunnelSet: drain asks all listeners within 5 ms for each, no share more than two', () => {
+test('TunnelSet: drain staggers listeners 5 ms apart, with at most two per interval', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   void world.stop(drainOptions())
@@ -135,7 +135,7 @@ test('TunnelSet: drain asks all listeners within 5 ms for each, no share more th
   expect(tunnels.map(({ notices }) => notices.length)).toEqual(tunnels.map(() => 1))
 })
 
-test('TunnelSet: drain takes a quarter of the time that it has at most', () => {
+test('TunnelSet: drain asks all listeners within a quarter of its deadline', () => {
   const world = new World()
   const tunnels = world.addMany(1_000)
   void world.stop(drainOptions({ withinMs: 400 }))
@@ -143,7 +143,7 @@ test('TunnelSet: drain takes a quarter of the time that it has at most', () => {
   expect(noticed(tunnels)).toBe(1_000)
 })
 
-test('TunnelSet: drain asks all at once when there is no other node', () => {
+test('TunnelSet: drain asks all listeners at once if there is no other node', () => {
   const world = new World()
   const tunnels = world.addMany(10)
   void world.stop(drainOptions({ hasOthers: false }))
@@ -151,7 +151,7 @@ test('TunnelSet: drain asks all at once when there is no other node', () => {
   expect(tunnels[0]?.notices[0]?.notice.hasOthers).toBe(false)
 })
 
-test('TunnelSet: a tunnel that is gone before its turn is not asked', () => {
+test('TunnelSet: drain skips a tunnel that has already closed', () => {
   const world = new World()
   const [gone, other] = [world.add(), world.add()]
   void world.stop(drainOptions())
@@ -165,7 +165,8 @@ test.each([
   { withinMs: 10_000, lastCallMs: 5_000, endMs: 9_000 },
   { withinMs: 2_000, lastCallMs: 1_000, endMs: 1_500 },
 ])(
-  'TunnelSet: of $withinMs ms the last call comes after $lastCallMs, the end after $endMs',
+  'TunnelSet: a drain of $withinMs ms stops new requests after $lastCallMs ms and closes ' +
+    'after $endMs ms',
   ({ withinMs, lastCallMs, endMs }) => {
     const startMs = performance.now()
     const world = new World()
@@ -173,13 +174,13 @@ test.each([
     void world.stop(drainOptions({ withinMs }))
     vi.advanceTimersByTime(withinMs)
     const { atMs = 0, notice } = tunnel?.notices[0] ?? {}
-    // However late a listener is asked, the moments are those of the node.
+    // The deadlines are the node's, however late a listener is asked.
     expect(atMs + (notice?.lastCallMs ?? 0) - startMs).toBeCloseTo(lastCallMs, 3)
     expect(atMs + (notice?.endMs ?? 0) - startMs).toBeCloseTo(endMs, 3)
   },
 )
 
-test('TunnelSet: a notice asks whether the endpoint of its own tunnel is served elsewhere', () => {
+test('TunnelSet: each drain notice checks whether its own endpoint is served elsewhere', () => {
   const world = new World()
   const tunnels = [world.add({ routeKey: SHOP }), world.add({ routeKey: WIKI })]
   const isServedElsewhere = (routeKey: RouteKey): boolean => routeKey === WIKI
@@ -188,7 +189,7 @@ test('TunnelSet: a notice asks whether the endpoint of its own tunnel is served 
   expect(served).toEqual([false, true])
 })
 
-test('TunnelSet: a node that stops asks the listeners that move first, later the others', () => {
+test('TunnelSet: shutdown first asks the listeners that move first, then the others', () => {
   const world = new World()
   const moving = world.addMany(1_000, { movesFirst: true })
   const others = world.addMany(10)
@@ -202,7 +203,7 @@ test('TunnelSet: a node that stops asks the listeners that move first, later the
   expect(moving.every(({ notices }) => notices.length === 1)).toBe(true)
 })
 
-test('TunnelSet: a node with too many asks listeners that stay, and counts them', async () => {
+test('TunnelSet: rebalancing asks only listeners that are not already leaving, and counts them', async () => {
   const world = new World()
   const tunnels = world.addMany(5)
   world.set.redial({ reason: 'node-has-too-many', count: 2 })
@@ -215,14 +216,14 @@ test('TunnelSet: a node with too many asks listeners that stay, and counts them'
   expect(await world.metrics.text()).toContain('piko_upstreams_rebalanced_total 4')
 })
 
-test('TunnelSet: asking more than there are asks each once', () => {
+test('TunnelSet: asks each listener once if the count exceeds the number of tunnels', () => {
   const world = new World()
   const tunnels = world.addMany(2)
   world.set.redial({ reason: 'node-has-too-many', count: 5 })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([1, 1])
 })
 
-test('TunnelSet: a node that seeks gets first the listeners that have no tunnel to it', () => {
+test('TunnelSet: a node that requests upstreams first gets listeners that have no tunnel to it', () => {
   const world = new World()
   const tunnels = [
     world.add({ routeKey: SHOP }),
@@ -234,7 +235,7 @@ test('TunnelSet: a node that seeks gets first the listeners that have no tunnel 
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([0, 1, 1, 1, 1, 1])
 })
 
-test('TunnelSet: when a node joins, listeners with a sole tunnel dial again, once', () => {
+test('TunnelSet: listeners with a single tunnel are asked to reconnect once when a node joins', () => {
   const world = new World()
   const sole = world.add({}, true)
   const gone = world.add({}, true)
@@ -251,7 +252,7 @@ test('TunnelSet: when a node joins, listeners with a sole tunnel dial again, onc
   expect(sole.notices.length).toBe(1)
 })
 
-test('TunnelSet: two nodes that join at once leave no sole tunnel unasked', () => {
+test('TunnelSet: every single-tunnel listener is asked even if two nodes join at once', () => {
   const world = new World()
   const soles = [world.add({}, true), world.add({}, true), world.add({}, true)]
   world.set.redial({ reason: 'peer-joined' })
@@ -261,7 +262,7 @@ test('TunnelSet: two nodes that join at once leave no sole tunnel unasked', () =
   expect(soles.map(({ notices }) => notices.length)).toEqual([1, 1, 1])
 })
 
-test('TunnelSet: a listener that opened a tunnel less than 2 s ago is known', () => {
+test('TunnelSet: hasJustOpened is true for 2 s after a listener opens a tunnel', () => {
   const world = new World()
   const { set } = world
   vi.advanceTimersByTime(10_000)
@@ -276,7 +277,7 @@ test('TunnelSet: a listener that opened a tunnel less than 2 s ago is known', ()
   expect(set.hasJustOpened(LISTENER)).toBe(false)
 })
 
-test('TunnelSet: a listener that is gone has opened nothing', () => {
+test("TunnelSet: hasJustOpened is false once all of the listener's tunnels have closed", () => {
   const world = new World()
   vi.advanceTimersByTime(10_000)
   const [first, second] = [world.add(LISTENER), world.add(LISTENER)]
@@ -286,7 +287,7 @@ test('TunnelSet: a listener that is gone has opened nothing', () => {
   expect(world.set.hasJustOpened(LISTENER)).toBe(false)
 })
 
-test('TunnelSet: a listener whose token ends soon may open its next tunnel here', () => {
+test('TunnelSet: a listener with an expiring token may open its next tunnel on the same node', () => {
   const world = new World()
   vi.advanceTimersByTime(10_000)
   const tunnel = world.add(LISTENER)
@@ -299,7 +300,7 @@ test('TunnelSet: a listener whose token ends soon may open its next tunnel here'
   expect(world.set.isRenewing(LISTENER)).toBe(false)
 })
 
-test('TunnelSet: end ends every tunnel, and asks none that is still to be asked', () => {
+test('TunnelSet: end closes every tunnel and cancels pending drain notices', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   world.add({}, true)
@@ -313,7 +314,7 @@ test('TunnelSet: end ends every tunnel, and asks none that is still to be asked'
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('TunnelSet: a drained node asks one after the other, and no more when it stays', () => {
+test('TunnelSet: a node drain asks listeners one at a time, and stay cancels the rest', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   world.set.redial({ reason: 'node-drains' })
@@ -325,7 +326,7 @@ test('TunnelSet: a drained node asks one after the other, and no more when it st
   expect(noticed(tunnels)).toBe(asked)
 })
 
-test('TunnelSet: the other workers hear of the listeners that may come to them', () => {
+test('TunnelSet: notifies the other workers of listeners that may move to them', () => {
   const world = new World()
   const asked = vi.fn<(listeners: unknown) => void>()
   world.set.onAsked(asked)

@@ -5,23 +5,31 @@ import { ExpectedListeners, type ListenerName } from './expected-listeners.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /**
- * A second tunnel of a listener within so long was dialled at the same time as the first. After a
- * longer time the listener has lost the first one and knows that before this node does.
+ * A listener's second tunnel within this time was dialled concurrently with the first. A later one
+ * means that the listener lost its first tunnel and noticed before this node did.
  */
 const JUST_OPENED_MS = 2_000
 
-/** Between two listeners that are asked to leave: 200 of them a second. */
+/** The interval between asking two listeners to leave, which gives 200 per second. */
 const DRAIN_NOTICE_MS = 5
 
-/** The last of them is asked by then, however many there are: containers are killed soon. */
+/**
+ * All listeners are asked within this time, however many there are, because containers are killed
+ * soon after the stop signal.
+ */
 const MOVE_WITHIN_MS = 2_000
 
-/** So long before the end of its time a leaving node sends no more requests to its listeners. */
+/**
+ * This long before its shutdown deadline, a draining node stops sending requests to its listeners.
+ */
 const LAST_CALL_MS = 5_000
-/** So long before, a tunnel ends although requests use it: its listener dials another node. */
+/**
+ * This long before the deadline, tunnels are closed even with requests in flight, so that their
+ * listeners dial another node.
+ */
 const END_MS = 1_000
 
-/** The notice to listeners that go elsewhere while the node stays. */
+/** The drain parameters for listeners that are moved while the node keeps running. */
 const SHED = {
   hasOthers: true,
   isServedElsewhere: () => false,
@@ -30,59 +38,67 @@ const SHED = {
 } as const
 
 export interface DrainOptions {
-  /** Whether there is another node to go to. */
+  /** Whether there is another node to move to. */
   readonly hasOthers: boolean
-  /** Whether another node has an upstream of the endpoint. */
+  /** Whether another node has an upstream for the endpoint. */
   readonly isServedElsewhere: (routeKey: RouteKey) => boolean
   readonly withinMs: number
-  /** Only this worker stops: the others of the node are told to expect its listeners. */
+  /**
+   * True if only this worker is stopping. The node's other workers are then told to expect its
+   * listeners.
+   */
   readonly toWorkers?: boolean
 }
 
-/** A reason to ask so many listeners, drawn at random, to dial again. It is plain data. */
+/**
+ * A request to make `count` randomly chosen listeners reconnect. It is plain, serializable data.
+ */
 export type Rebalancing =
-  /** The node has more than its share. */
+  /** The node has too many upstreams compared with its peers. */
   | { readonly reason: 'node-has-too-many'; readonly count: number }
-  /** The worker has more than its share: the other workers of this node take them, too. */
+  /** The worker has too many upstreams. The node's other workers may also take them. */
   | { readonly reason: 'worker-has-too-many'; readonly count: number }
-  /** Another node seeks upstreams (UpstreamDemand), and has some of the endpoints `there`. */
+  /**
+   * Another node requests upstreams (UpstreamDemand). `there` lists the endpoints that it already
+   * serves.
+   */
   | { readonly reason: 'peer-seeks'; readonly count: number; readonly there: readonly RouteKey[] }
 
-/** A reason that concerns a node with all its workers, and so travels to them. */
+/** A redial reason that applies to the whole node, and is therefore forwarded to its workers. */
 export type NodeRedial =
   | Rebalancing
-  /** An operator takes the node out of traffic: all listeners go, until `stay`. */
+  /** An operator is draining the node. All listeners are asked to leave, until `stay` is called. */
   | { readonly reason: 'node-drains' }
 
-/** Why listeners are asked to dial again; the reason decides which of them, and how fast. */
+/** Why listeners are asked to reconnect. The reason determines which ones, and how quickly. */
 export type RedialReason =
   | NodeRedial
-  /** Another node can be reached: listeners that had no second node to dial look for it. */
+  /** Another node became reachable, so listeners that lacked a second node should look for it. */
   | { readonly reason: 'peer-joined' }
-  /** The listener dials with a fresh token, this node or another. */
+  /** The listener must reconnect with a fresh token, to this node or another. */
   | { readonly reason: 'token-expires'; readonly tunnel: Tunnel }
   | { readonly reason: 'operator-asks'; readonly tunnel: Tunnel }
-  /** The node has a notice for the listener, which only a handshake carries. */
+  /** The node has a notice for the listener, which can only be delivered in a handshake. */
   | { readonly reason: 'has-notice'; readonly tunnel: Tunnel }
-  /** The tunnel was silent, and the node does not take it back. */
+  /** The tunnel was silent, and the node has no slot to readmit it. */
   | { readonly reason: 'lost-its-place'; readonly tunnel: Tunnel }
-  /** Listeners that open their next tunnel first do so now, and are served meanwhile. */
+  /** Shutdown is near. Listeners that move first do so now, and keep serving in the meantime. */
   | ({ readonly reason: 'stops-soon' } & DrainOptions)
-  /** All other listeners go. */
+  /** The node is stopping. All remaining listeners are asked to leave. */
   | ({ readonly reason: 'stops' } & DrainOptions)
 
-/** The tunnels of a node, and how their listeners are sent to other nodes. */
+/** Tracks a node's tunnels and moves their listeners to other nodes. */
 export class TunnelSet {
   private readonly tunnels = new Set<Tunnel>()
   /** The tunnels of each listener that announces an id. */
   private readonly byListener = new Map<string, Set<Tunnel>>()
-  /** Tunnels of listeners that would have another one if there were another node. */
+  /** Tunnels whose listeners would open another if there were more nodes. */
   private readonly soleTunnels = new Set<Tunnel>()
-  /** Tunnels of listeners that were asked to dial again with a fresh token. */
+  /** Tunnels whose listeners were asked to reconnect with a fresh token. */
   private readonly renewing = new Set<Tunnel>()
   /** Tunnels that were asked to leave for `stops-soon`. */
   private readonly moved = new Set<Tunnel>()
-  /** Listeners that other workers of this node have asked to dial again. */
+  /** Listeners that this node's other workers have asked to reconnect. */
   readonly expected = new ExpectedListeners()
   private readonly sentAway: Counter
   private emptied: (() => void) | undefined
@@ -94,21 +110,21 @@ export class TunnelSet {
   constructor(metrics: Metrics) {
     this.sentAway = metrics.counter(
       'piko_upstreams_rebalanced_total',
-      'Upstreams that were asked to go to a node with fewer of them.',
+      'Upstreams that were asked to move to a less loaded node.',
     )
     metrics.gauge(
       'piko_upstreams_open_streams',
-      'Requests and connections in flight on the tunnels of this node.',
+      "Requests and connections in flight on this node's tunnels.",
       () => this.streamCount,
     )
     metrics.gauge(
       'piko_upstreams_silent_tunnels',
-      'Tunnels whose listener does not respond, and whose streams wait for it.',
+      'Tunnels whose listener has stopped responding and whose streams are being kept open.',
       () => [...this.tunnels].filter(({ isSilent }) => isSilent).length,
     )
   }
 
-  /** `isSoleTunnel`: the listener would have more tunnels if there were more nodes. */
+  /** `isSoleTunnel` means that the listener would open more tunnels if there were more nodes. */
   add(tunnel: Tunnel, isSoleTunnel: boolean): void {
     this.tunnels.add(tunnel)
     const { listenerId } = tunnel.agent
@@ -130,7 +146,9 @@ export class TunnelSet {
     if (this.tunnels.size === 0) this.emptied?.()
   }
 
-  /** Asks listeners to dial again. While the node stays, requests in flight may take any time. */
+  /**
+   * Asks listeners to reconnect. Unless the node is stopping, in-flight requests have no deadline.
+   */
   redial(why: RedialReason): void {
     switch (why.reason) {
       case 'node-has-too-many':
@@ -146,7 +164,8 @@ export class TunnelSet {
         this.stopVacating = this.shedOneByOne(this.staying)
         return
       case 'peer-joined':
-        // The set keeps each tunnel until it ends: the next node may join before all were asked.
+        // Tunnels stay in the set until they close, because another node may join before all have
+        // been asked.
         this.stopRedials()
         this.stopRedials = this.shedOneByOne([...this.soleTunnels])
         return
@@ -171,22 +190,22 @@ export class TunnelSet {
     }
   }
 
-  /** Undoes `node-drains` for the listeners that were not asked yet. */
+  /** Cancels `node-drains` for the listeners that have not been asked yet. */
   stay(): void {
     this.stopVacating()
   }
 
-  /** Resolves when all tunnels are done. */
+  /** Resolves once all tunnels have closed. */
   async untilEmpty(): Promise<void> {
     if (this.tunnels.size > 0) await new Promise<void>((resolve) => (this.emptied = resolve))
   }
 
-  /** Calls `asked` with listeners that are asked to dial again and may come back to this node. */
+  /** Sets the callback for listeners that are asked to reconnect and may return to this node. */
   onAsked(asked: (listeners: readonly ListenerName[]) => void): void {
     this.asked = asked
   }
 
-  /** Whether the listener was asked to dial again, and may come back to this node. */
+  /** Whether the listener was asked to reconnect and may return to this node. */
   isRenewing(listener: ListenerName): boolean {
     if (this.expected.has(listener, performance.now())) return true
     const { routeKey, listenerId } = listener
@@ -196,12 +215,14 @@ export class TunnelSet {
     return false
   }
 
-  /** Whether the listener opened a tunnel just now, and was not asked to leave it. */
+  /** Whether the listener has just opened a tunnel that it has not been asked to leave. */
   hasJustOpened(listener: ListenerName): boolean {
     return this.hasStaying(listener, performance.now() - JUST_OPENED_MS)
   }
 
-  /** Whether the listener has a tunnel from after `sinceMs` that it was not asked to leave. */
+  /**
+   * Whether the listener has a tunnel, opened after `sinceMs`, that it has not been asked to leave.
+   */
   hasStaying({ routeKey, listenerId }: ListenerName, sinceMs = Number.NEGATIVE_INFINITY): boolean {
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
       const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
@@ -225,14 +246,14 @@ export class TunnelSet {
     return count
   }
 
-  /** Upstreams that were not asked to go elsewhere. */
+  /** The number of upstreams that have not been asked to move. */
   get stayingCount(): number {
     let count = 0
     for (const tunnel of this.tunnels) if (tunnel.isStaying) count += 1
     return count
   }
 
-  /** Ends every tunnel with the requests that are still on it. */
+  /** Closes every tunnel, aborting in-flight requests. */
   end(): void {
     for (const stop of this.stopDrainNotices) stop()
     this.stopRedials()
@@ -248,7 +269,7 @@ export class TunnelSet {
     this.sentAway.inc(tunnels.length)
   }
 
-  /** Returns a call that stops asking. */
+  /** Drains the tunnels one at a time. Returns a function that cancels the rest. */
   private shedOneByOne(tunnels: readonly Tunnel[]): () => void {
     return stagger(tunnels, {
       withinMs: tunnels.length * DRAIN_NOTICE_MS,
@@ -259,8 +280,8 @@ export class TunnelSet {
   }
 
   /**
-   * Asks each listener to leave, one after the other so that the other nodes do not get all of them
-   * at once, and the last one after `mostMs` at the latest.
+   * Asks each listener to leave, staggered so that the other nodes do not get them all at once. The
+   * last one is asked within `spreadMaxMs`.
    */
   private sendAway(
     tunnels: readonly Tunnel[],
@@ -288,8 +309,8 @@ export class TunnelSet {
 }
 
 /**
- * Draws listeners that open their next tunnel first. Those of the endpoints `there` come last: they
- * may have a tunnel to that node already.
+ * Randomly picks listeners that move first. Those whose endpoints are in `peerEndpoints` come last,
+ * since they may already have a tunnel to that node.
  */
 function drawAbsentFirst(tunnels: Tunnel[], count: number, there: ReadonlySet<RouteKey>): Tunnel[] {
   const movable = tunnels.filter(({ movesFirst }) => movesFirst)
@@ -299,7 +320,7 @@ function drawAbsentFirst(tunnels: Tunnel[], count: number, there: ReadonlySet<Ro
   return [...first, ...draw(present, count - first.length)]
 }
 
-/** Removes so many of `tunnels` at random, or all, and returns them. */
+/** Removes up to `count` random entries from `tunnels` and returns them. */
 function draw(tunnels: Tunnel[], count: number): Tunnel[] {
   const drawOne = (): Tunnel[] => tunnels.splice(Math.floor(Math.random() * tunnels.length), 1)
   return Array.from({ length: Math.min(count, tunnels.length) }, drawOne).flat()
@@ -310,15 +331,15 @@ function nameOf({ routeKey, agent }: Tunnel): ListenerName {
 }
 
 interface StaggerOptions<Item> {
-  /** The last item has been visited by then. */
+  /** All items are visited within this time. */
   readonly withinMs: number
   readonly visit: (item: Item) => void
 }
 
 /**
- * Visits each of `items` once, evenly spread over a time, each at a random moment of its share, so
- * that the listeners do not all dial at once. Within 0 ms all are visited now. The returned call
- * stops it.
+ * Visits each item once, spread evenly over `withinMs` with jitter, so that listeners do not all
+ * dial at once. If `withinMs` is 0, all are visited immediately. Returns a function that cancels
+ * the remaining visits.
  */
 function stagger<Item>(
   items: readonly Item[],

@@ -11,47 +11,47 @@ import type { Stream } from '../../yamux/session.ts'
 import { renewInMs, TokenExpiry, type TokenTerm } from './token-expiry.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
-/** How long a listener may take to send its token. */
+/** The timeout for receiving a renewed token. */
 const SEND_MS = 30_000
 
-/** A token that has passed the checks of the handshake. */
+/** A token that has passed the handshake's checks. */
 export interface AdmittedToken extends TokenTerm {
-  /** The permissions of the token; undefined without one. */
+  /** The token's permissions. Undefined if there is no token. */
   readonly grant: Grant | undefined
 }
 
 export interface TunnelTokenHandler {
-  /** Checks the value of an Authorization field as the handshake does. Never rejects. */
+  /** Verifies an Authorization value as the handshake does. The promise never rejects. */
   check(
     authorization: string,
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError>
-  /** The tunnel has this token from now on. */
+  /** Called when the tunnel switches to a new token. */
   renewed(token: AdmittedToken): void
-  /** The tunnel keeps the token that it has, until that ends. */
+  /** Called when a renewal is rejected. The tunnel keeps its current token until that expires. */
   renewalRefused(reason: string): void
-  /** The listener has to dial again with a fresh token. At most once. */
+  /** Called at most once, when the listener must reconnect with a fresh token. */
   expiring(): void
-  /** The token has expired. After `expiring`, and last. */
+  /** Called when the token has expired. Always follows `expiring`, and is the last callback. */
   expired(): void
-  /** The listener opened a stream out of turn. */
+  /** Called when the listener violates the protocol by opening a stream that was not expected. */
   violated(): void
 }
 
 /**
- * The token of a tunnel, from one renewal to the next (protocol/token-renewal.ts):
+ * The renewal state machine for a tunnel's token (protocol/token-renewal.ts):
  *
  *     ready ──stream──▶ busy ──refused──▶ over ──last seconds──▶ expiring ──▶ expired
  *       ▲                │
  *       └────renewed─────┘
  *
- * The token of a listener that cannot renew begins in `over`. A token that expires in `ready` or
- * `busy` takes the last three steps at once.
+ * If the listener cannot renew, the token starts in `over`. A token that expires in `ready` or
+ * `busy` goes through the last three states at once.
  */
 export class TunnelToken {
   private readonly handler: TunnelTokenHandler
   private expiry: TokenExpiry
   private state: 'ready' | 'busy' | 'over'
-  /** Whether the last seconds have begun, and the listener was not asked to dial again. */
+  /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
   private isDue = false
   private answeredMs = Number.NEGATIVE_INFINITY
   private deadline: NodeJS.Timeout | undefined
@@ -62,9 +62,9 @@ export class TunnelToken {
     this.expiry = this.watch(term)
   }
 
-  /** The listener opened a stream. */
+  /** Handles a renewal stream that the listener has opened. */
   accepted(stream: Stream): void {
-    // Half of the pause, since timers may fire early.
+    // Enforce only half of the required pause, since timers may fire early.
     const isEarly = performance.now() - this.answeredMs < RENEWAL_PAUSE_MS / 2
     if (this.state !== 'ready' || isEarly) {
       stream.reset()
@@ -75,7 +75,7 @@ export class TunnelToken {
     stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)))
   }
 
-  /** The tunnel has ended. */
+  /** Call when the tunnel has closed. */
   stop(): void {
     this.state = 'over'
     this.isDue = false
@@ -107,7 +107,7 @@ export class TunnelToken {
   }
 
   private conclude(stream: Stream, token: AdmittedToken | undefined): void {
-    // The old token has expired meanwhile, or the tunnel has ended.
+    // The old token has expired in the meantime, or the tunnel has closed.
     if (this.state !== 'busy') return stream.reset()
     if (token !== undefined) {
       this.expiry.stop()
@@ -132,7 +132,10 @@ export class TunnelToken {
     stream.finish()
   }
 
-  /** Not before its time: a listener that is asked to dial again counts against no quota. */
+  /**
+   * Stops accepting renewals. `expiring` is not reported before it is due, because a listener that
+   * is asked to reconnect stops counting against its quota.
+   */
   private endRenewals(): void {
     this.state = 'over'
     if (!this.isDue) return

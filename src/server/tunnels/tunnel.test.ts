@@ -26,14 +26,14 @@ const LIMITS: UpstreamLimits = {
   maxBufferedBytes: 1_048_576,
 }
 
-/** Both ends of a tunnel. A listener of the Go Piko unless it moves first. */
+/** Both ends of a tunnel. The listener acts like the Go Piko's unless it moves first. */
 class TunnelPair {
   readonly listener = new FakeListener()
   /** The events that the handler of the tunnel received. */
   readonly events: string[] = []
   readonly requests = new Counter()
   readonly tunnel: Tunnel
-  /** Ends of requests. */
+  /** How each request ended. */
   readonly ends: string[] = []
 
   constructor({ movesFirst = false, agent = UNANNOUNCED } = {}) {
@@ -89,12 +89,12 @@ class TunnelPair {
   }
 }
 
-/** Lets everything arrive that was sent. */
+/** Delivers everything that has been sent. */
 function settle(): void {
   for (let i = 0; i < 10; i++) vi.advanceTimersByTime(1)
 }
 
-test('Tunnel: counts requests, and tells when it has as many as it may', () => {
+test('Tunnel: counts requests and reports when it reaches its stream limit', () => {
   const { tunnel, requests, events, ...pair } = new TunnelPair()
   expect(tunnel.canOpen).toBe(true)
   for (let i = 0; i < 3; i++) tunnel.open({ data() {}, end() {}, drain() {}, reset() {} })
@@ -104,7 +104,7 @@ test('Tunnel: counts requests, and tells when it has as many as it may', () => {
   expect(pair.listener.events).toEqual([])
 })
 
-test('Tunnel: tells of a request that the listener could not hand to its service', () => {
+test('Tunnel: reports a request that the listener could not deliver to its service', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.listener.decline()
@@ -112,7 +112,7 @@ test('Tunnel: tells of a request that the listener could not hand to its service
   expect([pair.events, pair.ends]).toEqual([['service unreachable'], ['declined']])
 })
 
-test('Tunnel: confirms connections if its agent announced that', () => {
+test('Tunnel: supports connection confirmation if its agent announced it', () => {
   const agent: AgentAnnouncement = { ...UNANNOUNCED, features: new Set(['confirms-connections']) }
   expect([new TunnelPair().tunnel.confirms, new TunnelPair({ agent }).tunnel.confirms]).toEqual([
     false,
@@ -120,7 +120,7 @@ test('Tunnel: confirms connections if its agent announced that', () => {
   ])
 })
 
-test('Tunnel: watchers learn that it is gone, unless they stopped watching', () => {
+test('Tunnel: notifies watchers when it closes, unless they have unsubscribed', () => {
   const { tunnel, listener, events } = new TunnelPair()
   const gone: string[] = []
   tunnel.watchGone(() => gone.push('first'))
@@ -148,7 +148,7 @@ test('Tunnel: a listener that moves first gets requests until it has moved', () 
   expect(pair.ends).toEqual(['end'])
 })
 
-test('Tunnel: one that has not moved in 15 s ends at the first pause', () => {
+test('Tunnel: closes at the first idle moment if the listener has not moved within 15 s', () => {
   const pair = new TunnelPair({ movesFirst: true })
   const request = pair.request()
   pair.drain()
@@ -162,7 +162,7 @@ test('Tunnel: one that has not moved in 15 s ends at the first pause', () => {
   expect(pair.events).toEqual(['closed: closed'])
 })
 
-test('Tunnel: one that moves first is not cut before the node', () => {
+test('Tunnel: is not force-closed during a drain if its listener moves first', () => {
   const pair = new TunnelPair({ movesFirst: true })
   pair.request()
   pair.drain({ lastCallMs: 3_000, endMs: 5_000 })
@@ -170,7 +170,7 @@ test('Tunnel: one that moves first is not cut before the node', () => {
   expect(pair.events).toEqual([])
 })
 
-test('Tunnel: an idle listener of the Go Piko gets the end of its tunnel at once', () => {
+test('Tunnel: draining closes an idle Go Piko tunnel immediately', () => {
   const pair = new TunnelPair()
   settle()
   pair.drain()
@@ -178,7 +178,7 @@ test('Tunnel: an idle listener of the Go Piko gets the end of its tunnel at once
   expect(pair.listener.events.at(-1)).toMatch(/^closed: /)
 })
 
-test('Tunnel: a busy one gets requests while its endpoint is served nowhere else', () => {
+test('Tunnel: a busy draining tunnel gets requests while no other node serves its endpoint', () => {
   const pair = new TunnelPair()
   const first = pair.request()
   pair.drain()
@@ -191,12 +191,12 @@ test('Tunnel: a busy one gets requests while its endpoint is served nowhere else
   expect([pair.events, pair.ends]).toEqual([['closed: closed'], ['end', 'end']])
 })
 
-test('Tunnel: a busy one gets no more requests when its endpoint is served elsewhere', () => {
+test('Tunnel: a busy draining tunnel gets no more requests once another node serves its endpoint', () => {
   const pair = new TunnelPair()
   const request = pair.request()
   pair.drain({ isServedElsewhere: () => true })
   expect(pair.events).toEqual(['leaving'])
-  // It keeps all the time that the node has.
+  // The request may use the node's whole drain period.
   vi.advanceTimersByTime(59_500)
   expect(pair.events).toEqual(['leaving'])
   request.end()
@@ -205,7 +205,7 @@ test('Tunnel: a busy one gets no more requests when its endpoint is served elsew
   expect(pair.events).toEqual(['leaving', 'closed: closed'])
 })
 
-test('Tunnel: the last call asks again whether the endpoint is served elsewhere', () => {
+test('Tunnel: checks again after lastCallMs whether another node serves the endpoint', () => {
   let isServedElsewhere = false
   const pair = new TunnelPair()
   pair.request()
@@ -219,7 +219,7 @@ test('Tunnel: the last call asks again whether the endpoint is served elsewhere'
   expect(pair.events).toEqual(['leaving'])
 })
 
-test('Tunnel: a listener that never pauses and has no other node is cut before the node', () => {
+test('Tunnel: force-closes a never-idle tunnel shortly before the node stops', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.request()
@@ -231,7 +231,7 @@ test('Tunnel: a listener that never pauses and has no other node is cut before t
   expect(pair.ends).toEqual(['session-lost', 'session-lost'])
 })
 
-test('Tunnel: one that is only sent elsewhere, while the node stays, is never cut', () => {
+test('Tunnel: is never force-closed when it is only being rebalanced', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.drain({ lastCallMs: 60_000, endMs: Number.POSITIVE_INFINITY })
@@ -239,7 +239,7 @@ test('Tunnel: one that is only sent elsewhere, while the node stays, is never cu
   expect(pair.events).toEqual([])
 })
 
-test('Tunnel: without another node it gets no more requests and ends with the last one', () => {
+test('Tunnel: without another node, stops accepting requests and closes after the last one', () => {
   const pair = new TunnelPair({ movesFirst: true })
   const request = pair.request()
   pair.drain({ hasOthers: false })
@@ -250,7 +250,7 @@ test('Tunnel: without another node it gets no more requests and ends with the la
   expect(pair.events).toEqual(['leaving', 'closed: closed'])
 })
 
-test('Tunnel: a second notice takes the place of the first', () => {
+test('Tunnel: a second drain replaces the deadlines of the first', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.drain({ endMs: 5_000 })
@@ -261,7 +261,7 @@ test('Tunnel: a second notice takes the place of the first', () => {
   expect(pair.events).toEqual(['cut with 1', 'closed: closed'])
 })
 
-test('Tunnel: a listener whose token ends soon is asked to open its next tunnel, if it can', () => {
+test('Tunnel: asks a listener that moves first to open a new tunnel when its token is expiring', () => {
   const [own, foreign] = [new TunnelPair({ movesFirst: true }), new TunnelPair()]
   for (const { tunnel } of [own, foreign]) tunnel.renew()
   settle()
@@ -269,7 +269,7 @@ test('Tunnel: a listener whose token ends soon is asked to open its next tunnel,
   expect([own.tunnel.isLeaving, own.tunnel.canOpen]).toEqual([false, true])
 })
 
-test('Tunnel: with an expired token it gets no more requests, and ends in time', () => {
+test('Tunnel: stops accepting requests when its token expires, and closes after the grace period', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.tunnel.expire(5_000)
@@ -280,7 +280,7 @@ test('Tunnel: with an expired token it gets no more requests, and ends in time',
   expect([pair.events, pair.ends]).toEqual([['leaving', 'closed: closed'], ['session-lost']])
 })
 
-test('Tunnel: no timer is left when it is closed', () => {
+test('Tunnel: clears all timers when it closes', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.drain()

@@ -15,44 +15,59 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 
-/** How long a listener may take to open a tunnel to another node: many may do so at once. */
+/**
+ * How long a listener may take to open a tunnel to another node. Generous, because many may move at
+ * once.
+ */
 const MOVE_MS = 15_000
 
 const ID_BYTES = 8
 
-/** As many as the ids have that listeners announce. */
+/** The same length as the ids that listeners announce. */
 const LISTENER_ID_BYTES = 16
 
 export interface TunnelHandler {
-  /** The tunnel is no upstream any more; requests in flight go on. At most once. */
+  /** Called at most once, when the tunnel stops being an upstream. In-flight requests continue. */
   leaving(): void
-  /** The listener does not respond. The tunnel takes no requests; those in flight wait. */
+  /**
+   * Called when the listener stops responding. The tunnel accepts no new requests, and in-flight
+   * ones wait.
+   */
   silent(): void
-  /** The listener responds again. Unless it `hasLeft`, the tunnel can take requests again. */
+  /**
+   * Called when the listener responds again. The tunnel can accept requests again unless it
+   * `hasLeft`.
+   */
   resumed(): void
-  /** A request was given up for a reason of this side. */
+  /** Called when this side aborts a request. */
   gaveUp(error: YamuxError): void
-  /** The tunnel has as many requests as it may. */
+  /** Called when the tunnel reaches its stream limit. */
   full(): void
-  /** The listener could not hand a request or a connection to its service. */
+  /** Called when the listener could not deliver a request or connection to its service. */
   serviceUnreachable(): void
-  /** The tunnel ends with so many requests on it, so that the listener dials another node. */
+  /**
+   * Called when the tunnel is closed with streams still in flight, to make the listener dial
+   * another node.
+   */
   cut(streamCount: number): void
-  /** The listener opened a stream; without `acceptsStreams` never. */
+  /** Called when the listener opens a stream, which requires `acceptsStreams`. */
   accepted(stream: Stream): void
-  /** The tunnel is gone. Exactly once, last. */
+  /** Called exactly once, when the tunnel has closed. No further callbacks follow. */
   closed(error: YamuxError): void
 }
 
-/** How a listener is sent to another node. */
+/** The parameters for moving a listener to another node. */
 export interface DrainNotice {
-  /** Whether there is another node to go to. */
+  /** Whether there is another node to move to. */
   readonly hasOthers: boolean
-  /** Whether another node has an upstream of the same endpoint by now. */
+  /** Whether another node now has an upstream for the same endpoint. */
   readonly isServedElsewhere: () => boolean
-  /** After so long it gets no more requests that an upstream of another node can serve. */
+  /** After this delay, the tunnel gets no more requests if another node can serve the endpoint. */
   readonly lastCallMs: number
-  /** After so long its tunnel ends, with the requests on it, so that it dials another node. */
+  /**
+   * After this delay, the tunnel is closed even with requests in flight, so that the listener dials
+   * another node.
+   */
   readonly endMs: number
 }
 
@@ -61,69 +76,71 @@ export interface TunnelOptions {
   readonly routeKey: RouteKey
   readonly remoteAddress: string
   readonly agent: AgentAnnouncement
-  /** Counts the requests that are handed to the listener. */
+  /** Counts the requests forwarded to the listener. */
   readonly requests: Counter
-  /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
+  /** Whether the listener, when asked to leave, opens its next tunnel before closing this one. */
   readonly movesFirst: boolean
   readonly config: TunnelSessionConfig
-  /** How long it keeps its streams while silent, if its listener does so too. */
+  /**
+   * How long to keep streams open while the tunnel is silent, if the listener supports that too.
+   */
   readonly outageTimeoutMs: number
   /** Whether the listener may open streams, as it does to renew its token. */
   readonly acceptsStreams: boolean
-  /** When its token expires, in milliseconds since 1970; infinite without an end. */
+  /** When the token expires (Unix time in ms). Infinite if it never does. */
   readonly tokenExpiresAtMs: number
-  /** '' outside of tenants. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** The hosts that its listener claims. */
+  /** The hosts that the listener claims. */
   readonly hosts: readonly string[]
-  /** The permissions of its token; undefined without one. */
+  /** The token's permissions. Undefined if there is no token. */
   readonly grant: Grant | undefined
 }
 
-/** The counts and times of a tunnel so far. Times are in milliseconds since 1970. */
+/** A tunnel's statistics so far. Timestamps are Unix times in ms. */
 export interface TunnelRecord {
   readonly connectedAtMs: number
   /** Undefined before the first request. */
   readonly lastRequestAtMs: number | undefined
-  /** Requests and connections that were handed to the listener. */
+  /** Requests and connections forwarded to the listener. */
   readonly requests: number
-  /** Requests that it could not hand to its service. */
+  /** Requests that the listener could not deliver to its service. */
   readonly declined: number
-  /** From the listener, and to it. */
+  /** Bytes received from and sent to the listener. */
   readonly receivedBytes: number
   readonly sentBytes: number
   /** Undefined before the first measurement. */
   readonly rttMs: number | undefined
 }
 
-/** A listener's tunnel as an upstream: this side opens one stream for each request. */
+/** A listener's tunnel, used as an upstream. The node opens one stream per request. */
 export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly routeKey: RouteKey
   readonly remoteAddress: string
   readonly agent: AgentAnnouncement
   readonly listenerId: string
   readonly openedMs = performance.now()
-  /** Unique among all tunnels of a cluster. */
+  /** Unique across the cluster. */
   readonly id = randomBytes(ID_BYTES).toString('hex')
-  /** Of its present token, as is `grant`. */
+  /** This and `grant` describe the current token, and change on renewal. */
   tokenExpiresAtMs: number
-  /** '' outside of tenants. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
   readonly hosts: readonly string[]
   grant: Grant | undefined
   private readonly conn: MuxConnection
   private readonly handler: TunnelHandler
   private readonly requests: Counter
-  /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
+  /** Whether the listener, when asked to leave, opens its next tunnel before closing this one. */
   readonly movesFirst: boolean
   private wasAskedToLeave = false
-  /** The tunnel is no upstream any more, and only finishes its requests. */
+  /** True once the tunnel is no longer an upstream and is only finishing its requests. */
   hasLeft = false
   private stopWaiting: (() => void) | undefined
   private readonly goneWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
-  /** On the clock of `performance.now()`. */
+  /** A `performance.now()` timestamp. */
   private lastRequestMs: number | undefined
 
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
@@ -173,7 +190,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.agent.features.has('dials-targets')
   }
 
-  /** Listeners that open their next tunnel first are this project's, and end each direction. */
+  /** Only this project's listeners move first, and all of them support half-close. */
   get halfCloses(): boolean {
     return this.movesFirst
   }
@@ -217,33 +234,35 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return () => this.goneWatchers.delete(gone)
   }
 
-  /** Whether it was asked to go to another node. */
+  /** Whether the listener was asked to move to another node. */
   get isLeaving(): boolean {
     return this.wasAskedToLeave
   }
 
-  /** Whether its listener does not respond, and its streams wait. */
+  /** Whether the listener has stopped responding while its streams are kept open. */
   get isSilent(): boolean {
     return this.conn.session.isSilent
   }
 
-  /** When its listener last sent a byte, on the clock of `performance.now()`. */
+  /** When the listener last sent data, as a `performance.now()` timestamp. */
   get heardMs(): number {
     return this.conn.session.heardMs
   }
 
-  /** Whether it is an upstream, and was not asked to go to another node. */
+  /** Whether the tunnel is an active upstream that has not been asked to move. */
   get isStaying(): boolean {
     return !this.wasAskedToLeave && !this.hasLeft && !this.isSilent
   }
 
   /**
-   * Sends the listener to another node, and ends the tunnel when its requests are done. A listener
-   * of this project opens its next tunnel first and gets requests on this one meanwhile; others
-   * dial only when a tunnel ends, which it does at a moment without requests. Until the listener
-   * has another tunnel it gets the requests that no other upstream could serve; without such a
-   * moment the tunnel ends shortly before the node does, with the requests on it. A silent
-   * listener cannot be asked: its tunnel ends at once.
+   * Moves the listener to another node, and closes the tunnel once its requests have finished.
+   *
+   * This project's listeners open their next tunnel first, and keep serving on this one in the
+   * meantime. Other listeners redial only when a tunnel closes, so it is closed at a moment when it
+   * is idle. Until the listener has another tunnel, it still gets the requests that no other
+   * upstream can serve. If it never becomes idle, the tunnel is closed shortly before the node
+   * stops, with requests in flight. A silent listener cannot be asked to move, so its tunnel closes
+   * immediately.
    */
   drain({ hasOthers, isServedElsewhere, lastCallMs, endMs }: DrainNotice): void {
     if (this.isSilent) return this.end()
@@ -255,7 +274,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         if (isServedElsewhere()) this.endWhenIdle()
       }, lastCallMs),
       ...(this.movesFirst ? [setTimeout(() => this.endAtPause(), MOVE_MS)] : []),
-      // A listener that moves first has moved by then, or cannot.
+      // A listener that moves first has either moved by then or is unable to.
       ...(this.movesFirst || endMs === Number.POSITIVE_INFINITY
         ? []
         : [setTimeout(() => this.endUnlessLeft(), endMs)]),
@@ -269,14 +288,17 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /**
-   * The listener's token expires soon. A listener that moves first opens a tunnel with a fresh one,
-   * and gets requests on this one until it has; others learn of it at the end of the tunnel.
+   * Asks the listener to reconnect because its token expires soon. One that moves first opens a
+   * tunnel with a fresh token, and keeps serving on this one until then. Others find out when the
+   * tunnel closes.
    */
   renew(): void {
     if (this.movesFirst) this.conn.goAway()
   }
 
-  /** The listener's token has expired: no more requests, and those in flight have `graceMs`. */
+  /**
+   * Handles token expiry: accepts no more requests, and gives those in flight `graceMs` to finish.
+   */
   expire(graceMs: number): void {
     this.stopWaiting?.()
     const patience = setTimeout(() => this.end(), graceMs)
@@ -285,14 +307,14 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /**
-   * Ends the tunnel with GoAway 2: after it, unlike other ends of a tunnel, every listener dials
-   * again at once, those of the Go Piko included.
+   * Closes the tunnel with GoAway code 2, the only close signal after which every listener,
+   * including those of the Go Piko, redials immediately.
    */
   end(): void {
     this.conn.close(GoAwayCode.internalError, new YamuxError('closed', 'the node is leaving'))
   }
 
-  /** Ends the tunnel if it is silent, or as soon as it falls silent. */
+  /** Closes the tunnel if it is silent, or as soon as it becomes silent. */
   endAtSilence(): void {
     this.conn.session.endAtSilence()
   }
@@ -315,7 +337,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     if (!this.dialsTargets) this.handler.serviceUnreachable()
   }
 
-  /** The listener has another tunnel, or shuts down: requests in flight here finish. */
+  /**
+   * The listener has another tunnel or is shutting down. In-flight requests are allowed to finish.
+   */
   peerGoAway(): void {
     this.endWhenIdle()
   }
@@ -330,19 +354,19 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     for (const gone of this.goneWatchers) gone()
   }
 
-  /** Stays an upstream until a moment comes in which no request is in flight. */
+  /** Keeps accepting requests, and closes the tunnel as soon as none is in flight. */
   private endAtPause(): void {
     this.conn.whenIdle(() => this.end())
   }
 
-  /** A tunnel that gets no more requests keeps its time for those in flight. */
+  /** A tunnel that already accepts no requests is left open, so that those in flight can finish. */
   private endUnlessLeft(): void {
     if (this.hasLeft) return
     this.handler.cut(this.streamCount)
     this.end()
   }
 
-  /** Ends the tunnel's time as an upstream; it closes when its requests are done. */
+  /** Stops accepting requests, and closes the tunnel once those in flight have finished. */
   private endWhenIdle(): void {
     if (!this.hasLeft) {
       this.hasLeft = true

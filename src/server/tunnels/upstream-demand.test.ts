@@ -3,7 +3,7 @@ import { UpstreamDemand } from './upstream-demand.ts'
 
 const NEVER = Number.NEGATIVE_INFINITY
 
-test('UpstreamDemand: lasts while a listener is stuck and upstreams come', () => {
+test('UpstreamDemand: stays active while a listener is stuck and upstreams keep arriving', () => {
   const listeners = { hasStuckListener: false, movedHereMs: NEVER }
   const search = new UpstreamDemand(listeners)
   expect(search.isOn(0, () => true)).toBe(false)
@@ -15,7 +15,7 @@ test('UpstreamDemand: lasts while a listener is stuck and upstreams come', () =>
   expect(search.isOn(12_000, () => true)).toBe(false)
 })
 
-test('UpstreamDemand: ends for ten minutes when no upstream comes', () => {
+test('UpstreamDemand: backs off for ten minutes if no upstream arrives', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
   expect([0, 6_000, 6_001, 600_000].map((nowMs) => search.isOn(nowMs, () => true))).toEqual([
     true,
@@ -26,7 +26,7 @@ test('UpstreamDemand: ends for ten minutes when no upstream comes', () => {
   expect(search.isOn(606_001, () => true)).toBe(true)
 })
 
-test('UpstreamDemand: a time when no node could help is no search that failed', () => {
+test('UpstreamDemand: does not back off for a period in which no peer could help', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
   expect([0, 5_000, 10_000].map((nowMs) => search.isOn(nowMs, () => false))).toEqual([
     false,

@@ -1,29 +1,32 @@
-/** The others have learned of the search by then, and the first of their upstreams have moved. */
+/** Enough time for peers to learn of the request and for their first upstreams to move. */
 const HELPS_WITHIN_MS = 6_000
 
-/** After a search that did not help: upstreams of other nodes do not move for nothing. */
+/**
+ * The cooldown after a request that did not help, so that other nodes' upstreams are not moved
+ * needlessly.
+ */
 const REST_MS = 600_000
 
-/** Facts about the listeners that dialled a node. */
+/** What a node has observed about the listeners that dialled it. */
 export interface DialledListeners {
-  /** Whether a listener that needs another node is led to this one again and again. */
+  /** Whether a listener that needs another node keeps being routed to this one. */
   readonly hasStuckListener: boolean
-  /** When a listener came last that another node had asked to move. */
+  /** The last time that a listener arrived after another node asked it to move. */
   readonly movedHereMs: number
 }
 
 /**
- * Decides when a node seeks upstreams of others.
+ * Decides when a node requests upstreams from its peers.
  *
- * A load balancer by least connections leads every dial to the node with the fewest. A listener
- * with a tunnel there never reaches a second node, until this node has as many connections as the
- * others. Where no load balancer chooses the node, upstreams do not come, and the search ends.
+ * A least-connections load balancer sends every dial to the node with the fewest connections. A
+ * listener with a tunnel there cannot reach a second node until that node has caught up with the
+ * others. If no load balancer chooses the node, no upstreams arrive and the request is withdrawn.
  *
- * This is the second of two remedies, and neither replaces the other. First the listener holds
- * further tunnels here (HOLDS_FIELD). That closes a small gap at once and disturbs no other
- * listener: after restarts, `soak:spread` takes up to four times as long without it. But a listener
- * holds twelve at most, and a node that joins late lacks more. Only upstreams of other nodes close
- * that gap (test/fault-injection/cluster-spread.test.ts).
+ * This is the second of two mechanisms, and both are needed. First, the listener holds extra
+ * tunnels here (`x-piko-holds`). That closes a small gap immediately without disturbing other
+ * listeners: after restarts, `soak:spread` takes up to four times as long without it. But a
+ * listener holds at most twelve, and a node that joins late is further behind. Only moving
+ * upstreams from other nodes closes that gap (test/fault-injection/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
   private readonly listeners: DialledListeners
@@ -35,8 +38,8 @@ export class UpstreamDemand {
   }
 
   /**
-   * Whether other nodes should send upstreams now; asked about once a second. `canGetSome`: this
-   * node has the fewest, and others have more.
+   * Whether peers should send upstreams now. Polled about once a second. `canReceive` reports
+   * whether this node has the fewest upstreams and some peer has more.
    */
   isOn(nowMs: number, canGetSome: () => boolean): boolean {
     const { hasStuckListener, movedHereMs } = this.listeners

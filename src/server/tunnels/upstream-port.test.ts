@@ -50,12 +50,12 @@ const SHOP = asRouteKey('shop')
 
 const SILENT = { data() {}, end() {}, drain() {}, reset() {} }
 
-/** An upstream port that is open, with fakes for the guard of its connections. */
+/** A listening upstream port with a fake connection guard. */
 class World {
   readonly metrics = new Metrics()
   readonly logger = new LogWatch()
   readonly registry = EndpointRegistry.measured(this.metrics)
-  /** Streams that listeners have taken. */
+  /** The streams that listeners have accepted. */
   readonly taken: Stream[] = []
   readonly events: NewEvent[] = []
   readonly shedding = new DialShedding()
@@ -143,7 +143,7 @@ class World {
     }
   }
 
-  /** A listener of the endpoint `shop`. */
+  /** Connects a listener for the endpoint `shop`. */
   async listener(headers: Readonly<Record<string, string>> = {}): Promise<MuxConnection> {
     const transport = await dialWebSocket({
       url: new URL(`http://127.0.0.1:${this.address.port}/piko/v1/upstream/shop`),
@@ -164,7 +164,7 @@ class World {
     return new MuxConnection(transport, handler, { runtime: new MuxShared(), config })
   }
 
-  /** The head and body of the response to a request that is written by hand. */
+  /** Sends a raw request and returns the raw response. */
   async response(head: string): Promise<string> {
     const socket: Socket = connect(this.address.port, '127.0.0.1')
     onTestFinished(() => void socket.destroy())
@@ -181,7 +181,7 @@ class World {
   }
 }
 
-test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', async () => {
+test('UpstreamPort: registers a listener as an upstream for the lifetime of its tunnel', async () => {
   const world = await World.open()
   const listener = await world.listener()
   await eventually(() => expect(world.registry.upstreamCount).toBe(1))
@@ -192,7 +192,7 @@ test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', 
   expect(upstream.open(SILENT)).toBeDefined()
   expect(await world.metric('piko_upstreams_upstream_requests_total')).toBe('1')
   expect(await world.metric('piko_upstreams_open_streams')).toBe('1')
-  // It has as many requests as it may.
+  // The tunnel has reached its stream limit.
   expect(
     await world.metric(
       'piko_limits_exceeded_total{limit="upstream.limits.max_streams_per_tunnel"}',
@@ -204,7 +204,7 @@ test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', 
   expect(world.logger.messages[0]).toBe('upstream connected')
 })
 
-test('UpstreamPort: a listener that is leaving is no upstream any more', async () => {
+test('UpstreamPort: unregisters a listener that sends GoAway', async () => {
   const world = await World.open()
   const listener = await world.listener()
   await eventually(() => expect(world.registry.upstreamCount).toBe(1))
@@ -215,7 +215,7 @@ test('UpstreamPort: a listener that is leaving is no upstream any more', async (
   expect(world.logger.messages).toEqual(['upstream connected', 'limit exceeded'])
 })
 
-test('UpstreamPort: reports a listener that connects and one that breaks off', async () => {
+test('UpstreamPort: emits events when a listener connects and disconnects', async () => {
   const world = await World.open()
   const listener = await world.listener()
   listener.close(GoAwayCode.normal, new YamuxError('closed'))
@@ -231,7 +231,7 @@ test('UpstreamPort: reports a listener that connects and one that breaks off', a
   ])
 })
 
-test('UpstreamPort: a limit of tunnels counts those that are open', async () => {
+test('UpstreamPort: the tunnel limit counts only open tunnels', async () => {
   const world = await World.open()
   const first = await world.listener()
   await world.listener()
@@ -241,7 +241,7 @@ test('UpstreamPort: a limit of tunnels counts those that are open', async () => 
   await world.listener()
 })
 
-test('UpstreamPort: a node that leaves refuses listeners and keeps its tunnels', async () => {
+test('UpstreamPort: a draining node refuses new listeners and keeps its tunnels', async () => {
   const world = await World.open()
   await world.listener()
   world.port.leave()
@@ -249,14 +249,14 @@ test('UpstreamPort: a node that leaves refuses listeners and keeps its tunnels',
   expect(world.registry.upstreamCount).toBe(1)
 })
 
-test('UpstreamPort: drain is done when the last tunnel is', async () => {
+test('UpstreamPort: drain completes when the last tunnel closes', async () => {
   const world = await World.open()
   await world.listener()
   await world.port.drain({ hasOthers: false, isServedElsewhere: () => false, withinMs: 10_000 })
   expect([world.registry.upstreamCount, world.port.tunnels.stayingCount]).toEqual([0, 0])
 })
 
-test('UpstreamPort: a refusal names the node', async () => {
+test('UpstreamPort: a rejection includes the node id', async () => {
   const world = await World.open()
   const upgrade = 'Host: n\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n'
   const text = await world.response(`GET /elsewhere HTTP/1.1\r\n${upgrade}`)
@@ -265,7 +265,7 @@ test('UpstreamPort: a refusal names the node', async () => {
   expect(text).toContain('{"error":"not found"}')
 })
 
-test('UpstreamPort: a request without an upgrade is told what the port is for', async () => {
+test('UpstreamPort: a request without an upgrade gets a 426 that explains the port', async () => {
   const world = await World.open()
   const plain = await world.response('GET /piko/v1/upstream/shop HTTP/1.1\r\nHost: n\r\n\r\n')
   expect(plain).toMatch(/^HTTP\/1\.1 426 /)
@@ -274,13 +274,13 @@ test('UpstreamPort: a request without an upgrade is told what the port is for', 
   expect(elsewhere).toMatch(/^HTTP\/1\.1 404 /)
 })
 
-test('UpstreamPort: an expectation that nothing meets is refused', async () => {
+test('UpstreamPort: rejects an unsupported Expect header with 417', async () => {
   const world = await World.open()
   const head = 'GET /piko/v1/upstream/shop HTTP/1.1\r\nHost: n\r\nExpect: more\r\n'
   expect(await world.response(`${head}Connection: close\r\n\r\n`)).toMatch(/^HTTP\/1\.1 417 /)
 })
 
-test('UpstreamPort: the refusal of a malformed head names the node', async () => {
+test('UpstreamPort: the 400 for a malformed head includes the node id', async () => {
   const world = await World.open()
   const text = await world.response('NONSENSE\r\n\r\n')
   expect(text).toMatch(/^HTTP\/1\.1 400 /)
@@ -292,9 +292,9 @@ const DIAL =
   'Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
   'Sec-WebSocket-Key: MDEyMzQ1Njc4OWFiY2RlZg==\r\n'
 
-test('UpstreamPort: a dial that was given up before the node read it opens no tunnel', async () => {
+test('UpstreamPort: opens no tunnel for a dial that was abandoned before the node read it', async () => {
   const world = await World.open()
-  // The listener has written its request and closed before the event loop turns again.
+  // The listener writes its request and closes before the next event-loop iteration.
   const program =
     `net.connect(${world.address.port}, '127.0.0.1')` +
     `.end(${JSON.stringify(`${DIAL}\r\n`)}).on('finish', () => process.exit())`
@@ -303,7 +303,7 @@ test('UpstreamPort: a dial that was given up before the node read it opens no tu
   expect(world.logger.messages).toEqual(['upstream connected'])
 })
 
-test('UpstreamPort: a crowded node sheds further tunnels, not first ones or moves', async () => {
+test('UpstreamPort: an overloaded node sheds additional tunnels, but not first tunnels or moves', async () => {
   const world = await World.open()
   vi.spyOn(world.shedding, 'isOn').mockReturnValue(true)
   const counted = vi.spyOn(world.shedding, 'firstDialled')

@@ -52,31 +52,31 @@ import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
 export interface UpstreamPortOptions {
-  /** The port speaks TLS. */
+  /** Set if the port terminates TLS. */
   readonly security?: PortSecurity | undefined
   readonly registry: EndpointRegistry
   readonly runtime: MuxShared
   readonly gate: PortGate
-  /** Those in front of this port. */
+  /** The trusted proxies in front of this port. */
   readonly proxies: TrustedProxies
-  /** Which web pages may register. */
+  /** Decides which web origins may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
   readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
-  /** How long requests may go on after the token of their tunnel has expired. */
+  /** How long in-flight requests may continue after their tunnel's token has expired. */
   readonly graceMs: () => number
   readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
   readonly placement: Placement
   readonly caseVariants: CaseVariants
   readonly claimedHosts: ClaimedHosts
-  /** The hosts that the listeners of each tenant may claim. */
+  /** The hosts that each tenant's listeners may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly publicUrls: PublicUrls
-  /** The host names of a listener that get no certificate. */
+  /** Returns a listener's host names that have no certificate. */
   readonly uncertified: (listener: CertifiedListener) => readonly UncertifiedHost[]
-  /** The host under which listeners dial the proxy port. */
+  /** The host at which listeners dial the proxy port. */
   readonly agentHost?: () => string | undefined
-  /** Whether clients of this node reach services that have a certificate of their own. */
+  /** Whether TLS passthrough is enabled on this node. */
   readonly passesTls: boolean
   readonly proxyTimeoutMs: number
   readonly emit: (event: NewEvent) => void
@@ -86,44 +86,44 @@ export interface UpstreamPortOptions {
   readonly limits: UpstreamLimits
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
-  /** Shared with the relay sessions, which hold responses as well. */
+  /** Shared with the relay sessions, which also buffer responses. */
   readonly budget: HeldBudget
-  /** How many bytes may be in flight to this side on one stream of a tunnel. */
+  /** The maximum receive window for one tunnel stream. */
   readonly windowBytesMax: number
-  /** How long a tunnel whose listener does not respond keeps its streams. */
+  /** How long a tunnel keeps its streams while its listener is unresponsive. */
   readonly outageTimeoutMs: number
-  /** Default: by the event loop of this process. */
+  /** Defaults to shedding based on this process's event-loop utilization. */
   readonly shedding?: DialShedding
 }
 
-/** Responds to agents that enroll, or want their next token (protocol/enrollment.ts). */
+/** Serves agents that enroll or request their next token (protocol/enrollment.ts). */
 export interface EnrollmentRoute {
-  /** `address` is the one that trusted proxies name. Never rejects. */
+  /** `address` is the client IP as reported by trusted proxies. The promise never rejects. */
   respond(request: LocalRequest, address: string): Promise<LocalReply>
 }
 
 export type DownloadClient = Pick<Client, 'namedAddress' | 'isSecure'>
 
-/** Responds to requests for the program and its install script. */
+/** Serves downloads of the Piko program and its install script. */
 export interface DownloadRoute {
-  /** Never rejects. */
+  /** The promise never rejects. */
   respond(request: LocalRequest, client: DownloadClient): Promise<Reply>
 }
 
-const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
+const PASSES_NO_TLS = 'this node does not pass TLS connections through: proxy.tls.passthrough is off'
 
 const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
 
-/** An agent dials again and again: each address is logged with each reason once in this time. */
+/** Agents retry constantly, so each pair of address and reason is logged only once per interval. */
 const REPEAT_MS = 60_000
-/** The most addresses and reasons that are remembered. */
+/** The maximum number of address and reason pairs to track. */
 const REMEMBERED_MAX = 1_000
-/** Texts of clients are logged up to this length. */
+/** Client-supplied strings are truncated to this length in logs. */
 const SHOWN_MAX = 100
 
 /**
- * The upstream port: listeners open a WebSocket and name their endpoint; each becomes an upstream
- * in the registry for as long as its tunnel lives.
+ * The upstream port. Listeners open a WebSocket for their endpoint, and each is registered as an
+ * upstream for the lifetime of its tunnel.
  *
  *     request ──▶ Handshake ──▶ 101 ──▶ Tunnel in the TunnelSet and the registry
  *                     └───────▶ refusal
@@ -133,7 +133,7 @@ export class UpstreamPort {
   enrollment: EnrollmentRoute | undefined
   downloads: DownloadRoute | undefined
   readonly proxies: TrustedProxies
-  /** The connections that came through the proxy port, with the proxies in front of that port. */
+  /** Connections that arrived through the proxy port, mapped to that port's trusted proxies. */
   private readonly takenOver = new WeakMap<Socket, TrustedProxies>()
   private readonly placement: Placement
   private readonly guard: PortGuard
@@ -143,7 +143,7 @@ export class UpstreamPort {
   private readonly publicUrls: PublicUrls
   private readonly uncertified: UpstreamPortOptions['uncertified']
   private readonly passesTls: boolean
-  /** `proxy.timeout` as it holds now. */
+  /** The current value of `proxy.timeout`. */
   proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
   private readonly logger: Logger
@@ -206,14 +206,14 @@ export class UpstreamPort {
     return this.server.port
   }
 
-  /** Takes a connection that another process has accepted, in place of `listen`. */
+  /** Serves a connection that another process has accepted. Used instead of `listen`. */
   adopt(socket: Socket): void {
     this.server.adopt(socket)
   }
 
   /**
-   * Takes a listener that has dialled the proxy port. The limits of this port hold from now on, but
-   * its address is named by the `proxies` that it has passed.
+   * Takes over a listener that dialled the proxy port. This port's limits apply from now on, but
+   * the client IP is still resolved with the proxy port's `proxies`.
    */
   takeOver(connection: Http1Connection, request: Http1Request, proxies: TrustedProxies): void {
     const { socket } = request
@@ -224,12 +224,12 @@ export class UpstreamPort {
     socket.pause()
   }
 
-  /** Responds to a request for the program at the proxy port, which keeps the connection. */
+  /** Serves a program download that arrived on the proxy port, which keeps the connection. */
   download(asked: ClientRequest, target: string, client: DownloadClient): void {
     void this.handOut(new LocalRequest(asked, target, this.bodyMs), client)
   }
 
-  /** Listeners that dial are refused with 503 from now on; those that have a tunnel keep it. */
+  /** Starts refusing new listeners with a 503. Existing tunnels stay open. */
   leave(): void {
     this.handshake.leave()
   }
@@ -240,14 +240,14 @@ export class UpstreamPort {
     this.handshake.stay()
   }
 
-  /** Sends the listeners to other nodes. Resolves when all tunnels are done. */
+  /** Moves the listeners to other nodes. Resolves once all tunnels have closed. */
   async drain(options: DrainOptions): Promise<void> {
     this.leave()
     this.tunnels.redial({ reason: 'stops', ...options })
     await this.tunnels.untilEmpty()
   }
 
-  /** Ends every tunnel, and cuts what is still on it. */
+  /** Closes every tunnel, aborting anything still in flight. */
   async close(): Promise<void> {
     this.leave()
     this.tunnels.end()
@@ -290,7 +290,10 @@ export class UpstreamPort {
     )
   }
 
-  /** The connection may have come from the proxy port, where its next request would belong. */
+  /**
+   * Replies and closes the connection. It may have come from the proxy port, where its next request
+   * would belong.
+   */
   private respondLast(request: LocalRequest, response: LocalReply): void {
     request.replyAndClose({
       ...response,
@@ -306,7 +309,8 @@ export class UpstreamPort {
       this.refuse(request, SHED, address)
       return
     }
-    // The end of a dial that was given up while it waited is read one turn after its request.
+    // Wait one event-loop iteration: if the listener abandoned the dial while it was queued, its
+    // FIN is read only after its request.
     afterNextPoll(() => {
       void whenKnown(this.handshake.authorize(request, address), (authorized) => {
         if (socket.destroyed || signal.aborted) return
@@ -327,7 +331,7 @@ export class UpstreamPort {
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
     if (request.headers[PROBE_FIELD] === '1') return this.probed(request)
-    // For the advice alone: the tunnel makes its own claims.
+    // A temporary claim, only to compute the warnings. The tunnel makes its own claims.
     const unclaim = this.claimedHosts.open(hosts, routeKey)
     const uncertified = this.uncertified(registration)
     const deadHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
@@ -365,7 +369,7 @@ export class UpstreamPort {
     )
   }
 
-  /** Listeners take a refusal for final only when its response names the node. */
+  /** Listeners treat a rejection as final only if the response identifies the node. */
   private refuse(request: LocalRequest, refusal: UpstreamError, address: string): void {
     if (request.asksForUpgrade) this.logRefusal(request, refusal, address)
     const { status, error } = refusal
@@ -373,7 +377,9 @@ export class UpstreamPort {
     request.replyAndClose({ status, error, kind: error === '' ? 'empty' : 'request', fields })
   }
 
-  /** Lets the operator of the node help that of the agent. The line never has the token. */
+  /**
+   * Logs a rejection so that the node's operator can help the agent's. The token is never logged.
+   */
   private logRefusal(
     { url, headers }: LocalRequest,
     { status, error }: UpstreamError,
@@ -382,7 +388,7 @@ export class UpstreamPort {
     if (!this.loggedRefusals.isNew(`${address} ${error}`, performance.now())) return
     const tenantId = headers[TENANT_FIELD]
     const [path = ''] = url.split('?')
-    // A 503 sends the listener to another node, which is a part of normal operation.
+    // A 503 sends the listener to another node, which is part of normal operation.
     this.logger[status === 503 ? 'debug' : 'warn']('listener refused', {
       'endpoint-id': path.slice(path.lastIndexOf('/') + 1).slice(0, SHOWN_MAX),
       ...(typeof tenantId === 'string' && { 'tenant-id': tenantId.slice(0, SHOWN_MAX) }),
@@ -393,17 +399,17 @@ export class UpstreamPort {
   }
 }
 
-/** Calls `act` when the event loop has polled its sockets once more. */
+/** Calls `callback` after the event loop has polled its sockets once more. */
 function afterNextPoll(act: () => void): void {
   setImmediate(() => setImmediate(act))
 }
 
-/** The pings of a probe need one round trip. */
+/** How long a probe session stays open. Its pings need only one round trip. */
 const PROBE_MS = 10_000
 
 /**
- * Responds to the pings of `piko doctor` (PROBE_FIELD). The session is no upstream, so it leaves no
- * endpoint, event or usage behind.
+ * Answers the pings of `piko doctor`. The session is not registered as an upstream, so it creates
+ * no endpoint, event or usage.
  */
 function answerProbe(transport: Transport, runtime: MuxShared, config: SessionConfig): void {
   const end = (): void => connection.close(GoAwayCode.normal, new YamuxError('closed'))
@@ -415,7 +421,7 @@ function answerProbe(transport: Transport, runtime: MuxShared, config: SessionCo
   )
 }
 
-/** A warning for an agent that would wait longer for its service than this node does. */
+/** Returns a warning if the agent's timeout for its service is longer than this node's. */
 function timeoutAdvice(agent: AgentAnnouncement, proxyTimeoutMs: number): string | undefined {
   const { timeoutMs = 0 } = agent
   if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined

@@ -11,10 +11,13 @@ import { ShortMessage } from '../../mux/short-message.ts'
 import { DISREGARD } from './connection-pin.ts'
 import type { LocalUpstream } from './upstream.ts'
 
-/** Less than the 2 s of a call between nodes, which waits for the answer. */
+/** Shorter than the 2 s timeout of the RPC between nodes that waits for this answer. */
 const WAIT_MS = ANSWER_MS + 800
 
-/** Asks the agent of a network. Undefined: it is too old for that, or gave no answer in time. */
+/**
+ * Queries a network's agent. Returns undefined if the agent is too old to support queries, or does
+ * not answer in time.
+ */
 export async function askNetwork(
   tunnel: LocalUpstream,
   question: NetworkQuestion,

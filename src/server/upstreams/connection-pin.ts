@@ -3,34 +3,35 @@ import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../protocol/heade
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
-/** A tunnel that a login can be bound to. */
+/** A tunnel that a client connection can be pinned to. */
 export interface PinnableTunnel {
   readonly canOpen: boolean
   open(handler: StreamHandler): Stream | undefined
-  /** Calls `gone` when the tunnel ends. The returned call cancels that. */
+  /** Calls `onGone` when the tunnel closes. Returns a function that unsubscribes. */
   watchGone(gone: () => void): () => void
 }
 
-/** Where the requests of a login go: a tunnel of this node, or a node that keeps the tunnel. */
+/** Where a pinned connection's requests go: a local tunnel, or the node that has the tunnel. */
 export type ConnectionPin =
   | { readonly kind: 'tunnel'; readonly tunnel: PinnableTunnel }
   | { readonly kind: 'node'; readonly nodeId: string }
 
-/** Endpoints that one client connection may log in to. */
+/** The maximum number of endpoints that one client connection may be pinned to. */
 const PINS_MAX = 16
 
 /**
- * The logins of a client connection that belong to the connection (http/connection-bound.ts). The
- * service knows the user by *its* connection, which the agent of one tunnel holds: so the requests
- * of the client's connection stay with that tunnel, and the connection ends with it.
+ * A client connection that uses connection-based authentication (http/connection-bound.ts). The
+ * service identifies the user by its own connection from the agent, which sits behind one
+ * particular tunnel. The client's requests are therefore pinned to that tunnel, and the client
+ * connection closes when the tunnel does.
  *
  *     client ═══ node ═══ tunnel ═══ agent ═══ service
  *        └───────── one user, one chain ────────┘
  */
 export class PinnedConnection {
-  /** 128 random bits in hexadecimal. */
+  /** 128 random bits, hex-encoded. */
   readonly connectionId: string
-  /** Ends the client's connection; `atOnce` even if a request is in flight. */
+  /** Closes the client connection. With `immediately`, does so even if a request is in flight. */
   private readonly end: (atOnce: boolean) => void
   private readonly pins = new Map<RouteKey, { pin: ConnectionPin; unwatch: () => void }>()
 
@@ -43,7 +44,7 @@ export class PinnedConnection {
     return this.pins.get(routeKey)?.pin
   }
 
-  /** Whether the endpoint may be logged in to. */
+  /** Whether the connection can be pinned for this endpoint without exceeding PINS_MAX. */
   hasRoom(routeKey: RouteKey): boolean {
     return this.pins.size < PINS_MAX || this.pins.has(routeKey)
   }
@@ -54,18 +55,20 @@ export class PinnedConnection {
     this.pins.set(routeKey, { pin, unwatch })
   }
 
-  /** The request that was to log in there failed. */
+  /** Removes the pin after the request that was meant to log in has failed. */
   unpin(routeKey: RouteKey): void {
     this.pins.get(routeKey)?.unwatch()
     this.pins.delete(routeKey)
   }
 
-  /** A request cannot reach its tunnel: closes the connection, and the client logs in again. */
+  /**
+   * Closes the connection because a request cannot reach its tunnel. The client then logs in again.
+   */
   lost(): void {
     this.end(true)
   }
 
-  /** The client's connection is closed. Returns the pins that it had. */
+  /** Call when the client connection has closed. Returns the pins that it had. */
   closed(): readonly (readonly [routeKey: RouteKey, pin: ConnectionPin])[] {
     const ended = Array.from(this.pins, ([routeKey, { pin, unwatch }]) => {
       unwatch()
@@ -76,16 +79,16 @@ export class PinnedConnection {
   }
 }
 
-/** The part of one request in a login, while an upstream is sought for it. */
+/** One request's pinning state while an upstream is being selected. */
 export class PinnedRequest {
-  /** Undefined: more than one user may be behind the connection, so that nothing is bound to it. */
+  /** Undefined if several users may share the connection, in which case it is not pinned. */
   readonly client: PinnedConnection | undefined
-  /** Where the request has to go, because the connection has logged in there. */
+  /** The existing pin, which the request must follow because the connection has logged in there. */
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
-  /** The pin of the request, once the upstream that was picked has taken it. */
+  /** The pin to create once the selected upstream has accepted the request. */
   picked: ConnectionPin | undefined
-  /** Whether the upstream that was picked reads the connection's id in the head. */
+  /** Whether the selected upstream expects the connection id in the head. */
   namesConnection = false
 
   constructor(routeKey: RouteKey, client: PinnedConnection | undefined) {
@@ -94,20 +97,22 @@ export class PinnedRequest {
     this.pin = client?.pinOf(routeKey)
   }
 
-  /** The head for the upstream that was picked. */
+  /** Returns the head for the selected upstream, adding the connection id if it expects one. */
   headOf(head: string): string {
     if (!this.namesConnection || this.client === undefined) return head
     return withConnectionId(head, this.client.connectionId)
   }
 
-  /** The upstream that was picked has the request. */
+  /** Call when the selected upstream has accepted the request. */
   started(): void {
     if (this.picked !== undefined && this.pin === undefined) {
       this.client?.pin(this.routeKey, this.picked)
     }
   }
 
-  /** No upstream was found. Whether the client's connection was closed for it. */
+  /**
+   * Call when no upstream was found. Returns whether the client connection was closed as a result.
+   */
   abandon(): boolean {
     if (this.pin === undefined) {
       this.client?.unpin(this.routeKey)
@@ -119,23 +124,26 @@ export class PinnedRequest {
 }
 
 /**
- * Tells an agent that announced `connection-id` that a client connection is over: it closes what it
- * has bound to it, and resets the stream.
+ * Tells an agent with the `connection-id` feature that a client connection has closed. The agent
+ * closes the matching service connection and resets the stream.
  */
 export function endPin(tunnel: PinnableTunnel, connectionId: string): void {
   const head = `OPTIONS * HTTP/1.1\r\nHost: piko\r\n${CONNECTION_OVER_FIELD}: true\r\n\r\n`
   tunnel.open(DISREGARD)?.write(Buffer.from(withConnectionId(head, connectionId), 'latin1'))
 }
 
-/** Ignores everything that a stream brings. */
+/** A stream handler that ignores all events. */
 export const DISREGARD: StreamHandler = { data() {}, end() {}, drain() {}, reset() {} }
 
-/** Whether an agent keeps the logins of clients apart; all others share connections among them. */
+/**
+ * Whether an agent isolates logins between clients. All other agents share service connections
+ * between clients.
+ */
 export function keepsClientsApart({ features }: AgentAnnouncement): boolean {
   return features.has('connection-id') || features.has('connection-per-stream')
 }
 
-/** A request head, or its beginning, with the id as its first field. */
+/** Inserts the connection id as the first header of a complete or partial request head. */
 export function withConnectionId(head: string, connectionId: string): string {
   const lineEnd = head.indexOf('\r\n') + 2
   const line = `${CONNECTION_ID_FIELD}: ${connectionId}\r\n`

@@ -4,30 +4,31 @@ import { PacedUpstream } from './paced-upstream.ts'
 import type { ByteRate } from './rate-limiter.ts'
 import type { Upstream, UpstreamSearch } from './upstream.ts'
 
-/** How many upstreams are picked at most, when one after the other takes no more streams. */
+/** The maximum number of upstreams to try when they cannot open another stream. */
 const PICKS_MAX = 8
 
-/** What a stream is opened for. */
+/** The request or connection that a stream is opened for. */
 interface StreamRequest extends Pick<
   UpstreamSearch,
   'kind' | 'namedAddress' | 'proxyHeader' | 'targetHeader'
 > {
-  /** Of a relayed connection, whose bytes begin with its target already. */
+  /** Set for a relayed connection whose data already starts with its target header. */
   readonly hasTarget?: boolean | undefined
   readonly rate?: ByteRate | undefined
 }
 
-/** `forbidden` is the reason why no upstream of this endpoint may have the request. */
+/** `forbidden` explains why no upstream of this endpoint may serve the request. */
 type Opened<Target> =
   | { readonly stream: Stream; readonly upstream: Target }
   | { readonly forbidden: string }
 
 /**
- * Opens a stream to `first`, or else to a further pick of `upstreams`, and writes the headers that
- * come before the client's bytes. Undefined: no upstream takes a stream.
+ * Opens a stream to `first`, falling back to further picks from `upstreams`, and writes the headers
+ * that precede the client's data. Returns undefined if no upstream can open a stream.
  *
- * A connection with a target goes to a network only, and nothing else does. A network would read
- * the first bytes of any other client as a target, and another listener would ignore the target.
+ * Connections with a target go only to networks, and networks get nothing else. A network would
+ * parse any other client's first bytes as a target, and an ordinary listener would ignore the
+ * target.
  */
 export function openStream<Request extends StreamRequest, Target extends Upstream>(
   first: Target | undefined,
@@ -39,7 +40,7 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
   for (let picks = 0; picks < PICKS_MAX; picks++) {
     const upstream = picks === 0 ? first : upstreams.pick(request)
     if (upstream === undefined) break
-    // Another node checks the kind of its tunnel itself.
+    // For a relay, the remote node checks its tunnel's kind itself.
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
       return { forbidden: targetMismatch(hasTarget) }
     }

@@ -10,7 +10,7 @@ afterEach(() => void vi.useRealTimers())
 const RATE = 100_000
 const bytes = (count: number) => new Uint8Array(count)
 
-/** A paced stream without a connection; all calls to its peer and its user are recorded. */
+/** A paced stream without a connection. Calls to its peer and consumer are recorded. */
 function start(rate = new ByteRate(RATE)) {
   const calls: string[] = []
   let peer: StreamHandler | undefined
@@ -55,7 +55,7 @@ function start(rate = new ByteRate(RATE)) {
   }
 }
 
-test('PacedUpstream: within the rate all calls pass unchanged', () => {
+test('PacedUpstream: forwards all calls unchanged while under the limit', () => {
   const { calls, stream, peer } = start()
   stream.flushOpen()
   expect(stream.write(bytes(1_000))).toBe(true)
@@ -66,7 +66,7 @@ test('PacedUpstream: within the rate all calls pass unchanged', () => {
   expect(calls).toEqual(['open', 'write 1000', 'data 2000', 'credit 2000', 'ended', 'end'])
 })
 
-test('PacedUpstream: bytes that have arrived are delivered, and their credit waits', () => {
+test('PacedUpstream: delivers received data immediately but delays its flow control credit', () => {
   const { calls, stream, peer } = start()
   peer.data(bytes(200_000))
   stream.consumed(150_000)
@@ -77,7 +77,7 @@ test('PacedUpstream: bytes that have arrived are delivered, and their credit wai
   expect(calls).toEqual(['data 200000', 'credit 200000'])
 })
 
-test('PacedUpstream: a user that writes too much waits until drain', () => {
+test('PacedUpstream: a writer that exceeds the limit must wait for drain', () => {
   const { calls, stream } = start()
   expect(stream.write(bytes(150_000))).toBe(false)
   vi.advanceTimersByTime(490)
@@ -86,7 +86,7 @@ test('PacedUpstream: a user that writes too much waits until drain', () => {
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: drain also waits for room in the stream, and comes once', () => {
+test('PacedUpstream: drain also waits for room in the stream, and fires once', () => {
   const { calls, stream, peer, fill } = start()
   fill()
   stream.write(bytes(150_000))
@@ -96,7 +96,7 @@ test('PacedUpstream: drain also waits for room in the stream, and comes once', (
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: many waiting streams continue one after the other', () => {
+test('PacedUpstream: waiting streams resume one at a time', () => {
   const rate = new ByteRate(RATE)
   const all = Array.from({ length: 4 }, () => start(rate))
   for (const { peer, stream } of all) {
@@ -104,7 +104,7 @@ test('PacedUpstream: many waiting streams continue one after the other', () => {
     stream.consumed(100_000)
   }
   const credited = () => all.filter(({ calls }) => calls.includes('credit 100000')).length
-  // The first one was within the rate; what it may send next is paid for as well.
+  // The first stream was within the limit, and its next bytes are reserved as well.
   expect(credited()).toBe(1)
   vi.advanceTimersByTime(4_010)
   expect(credited()).toBe(2)
@@ -112,7 +112,7 @@ test('PacedUpstream: many waiting streams continue one after the other', () => {
   expect(credited()).toBe(3)
 })
 
-test('PacedUpstream: a stream that ends returns the bytes that did not move', () => {
+test('PacedUpstream: refunds unused reserved bytes when a stream ends', () => {
   const { rate, stream, peer } = start()
   peer.data(bytes(100_000))
   stream.consumed(100_000)

@@ -3,10 +3,10 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { ByteRate } from './rate-limiter.ts'
 import type { StreamKind, Upstream } from './upstream.ts'
 
-/** Bytes that a stream may write after it has waited, until the rate is checked again. */
+/** How many bytes a stream may write after a wait before the rate limit is checked again. */
 const TURN_BYTES = 64 * 1024
 
-/** An upstream whose streams share a limit in bytes per second with other streams. */
+/** Wraps an upstream so that its streams share a bandwidth limit with other streams. */
 export class PacedUpstream implements Upstream {
   private readonly upstream: Upstream
   private readonly rate: ByteRate
@@ -31,12 +31,13 @@ export class PacedUpstream implements Upstream {
 }
 
 /**
- * A stream that wraps another one and delays its peer and its user:
+ * Wraps a stream and throttles both its peer and its consumer:
  *
- *     peer ──data──▶ user ──consumed──▶ [in line while overdrawn] ──credit──▶ peer
- *     user ──write──▶ peer    drain comes when there is room, and it is the user's turn
+ *     peer ──data──▶ consumer ──consumed──▶ [queued while over the limit] ──credit──▶ peer
+ *     consumer ──write──▶ peer    drain fires when there is room and the limiter allows it
  *
- * Bytes that have arrived are delivered at once. The bytes after them wait for longer.
+ * Data that has already arrived is delivered immediately. Withholding flow control credit delays
+ * the data that follows.
  */
 class PacedStream implements Stream {
   private readonly rate: ByteRate
@@ -44,7 +45,7 @@ class PacedStream implements Stream {
   private readonly incoming: Prepaid
   private readonly outgoing: Prepaid
   private inner: Stream | undefined
-  /** Bytes that were consumed, and whose credit the peer has not received. */
+  /** Consumed bytes for which the peer has not received flow control credit yet. */
   private owedBytes = 0
   private isFull = false
   private waitsToWrite = false
@@ -170,7 +171,7 @@ class PacedStream implements Stream {
   }
 
   private get stream(): Stream {
-    assert(this.inner !== undefined, 'a stream is open before it is used')
+    assert(this.inner !== undefined, 'the stream is opened before it is used')
     return this.inner
   }
 
@@ -194,8 +195,8 @@ class PacedStream implements Stream {
 }
 
 /**
- * Bytes of one direction that are subtracted from the rate before they move, so that streams which
- * continue at the same moment do not overdraw it together.
+ * Reserves bytes for one direction from the rate limiter in advance, so that streams which resume
+ * at the same moment do not overdraw it together.
  */
 class Prepaid {
   private readonly rate: ByteRate
@@ -206,7 +207,7 @@ class Prepaid {
     this.rate = rate
   }
 
-  /** Subtracts bytes that move now. */
+  /** Charges bytes that are being transferred now, using the reservation first. */
   use(byteCount: number): void {
     const ahead = Math.min(this.left, byteCount)
     this.left -= ahead
@@ -219,7 +220,7 @@ class Prepaid {
     this.left += byteCount
   }
 
-  /** The stream has ended: returns the bytes that did not move. */
+  /** Refunds the unused reservation when the stream ends. */
   close(): void {
     this.isClosed = true
     this.rate.spend(-this.left)

@@ -4,7 +4,7 @@ import { ByteRate } from './rate-limiter.ts'
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-test('ByteRate: the bytes of one second may move at once, and return in a second', () => {
+test("ByteRate: allows a burst of one second's bytes and refills in one second", () => {
   const rate = new ByteRate(1_000)
   rate.spend(1_000)
   expect(rate.isOverdrawn).toBe(false)
@@ -17,7 +17,7 @@ test('ByteRate: the bytes of one second may move at once, and return in a second
   expect(rate.isOverdrawn).toBe(true)
 })
 
-test('ByteRate: isBehind while the balance is overdrawn by more than a second', () => {
+test('ByteRate: isBehind is true while the balance is overdrawn by more than one second', () => {
   const rate = new ByteRate(1_000)
   rate.spend(3_000)
   expect(rate.isBehind).toBe(true)
@@ -29,7 +29,7 @@ test('ByteRate: isBehind while the balance is overdrawn by more than a second', 
   expect(rate.isBehind).toBe(false)
 })
 
-test('ByteRate: waiting streams continue in order, each when the balance allows it', () => {
+test('ByteRate: waiting streams resume in order as the balance allows', () => {
   const rate = new ByteRate(1_000)
   rate.spend(2_000)
   const wentOn: string[] = []

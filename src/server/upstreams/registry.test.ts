@@ -19,7 +19,7 @@ function upstream(canOpen = true, streamCount = 0): LocalUpstream {
   }
 }
 
-test('EndpointRegistry: upstreams of an endpoint are picked in turn', () => {
+test("EndpointRegistry: picks an endpoint's upstreams round-robin", () => {
   const registry = new EndpointRegistry()
   const members = [upstream(), upstream(), upstream()]
   for (const member of members) registry.add(asRouteKey('a'), member)
@@ -28,7 +28,7 @@ test('EndpointRegistry: upstreams of an endpoint are picked in turn', () => {
   expect(picked.slice(3)).toEqual(picked.slice(0, 3))
 })
 
-test('EndpointRegistry: the upstream with the fewest requests in flight is picked', () => {
+test('EndpointRegistry: picks the upstream with the fewest in-flight requests', () => {
   const registry = new EndpointRegistry()
   const idle = [upstream(), upstream()]
   const busy = Array.from({ length: 5 }, (_, i) => upstream(true, i + 1))
@@ -41,7 +41,7 @@ test('EndpointRegistry: the upstream with the fewest requests in flight is picke
   expect(new Set(many.map(() => registry.pick(asRouteKey('many')))).size).toBe(1_000)
 })
 
-test('EndpointRegistry: an upstream that takes no requests is skipped', () => {
+test('EndpointRegistry: skips an upstream that accepts no requests', () => {
   const registry = new EndpointRegistry()
   const good = upstream()
   registry.add(asRouteKey('a'), upstream(false))
@@ -68,7 +68,7 @@ test('EndpointRegistry: an endpoint without upstreams is unknown', () => {
   expect(registry.pick(asRouteKey('a'))).toBeUndefined()
 })
 
-test('EndpointRegistry: counts are exact, and a second removal has no effect', () => {
+test('EndpointRegistry: keeps exact counts, and removing an upstream twice has no effect', () => {
   const registry = new EndpointRegistry()
   const seen: [string, number][] = []
   registry.watch((endpointId, count) => seen.push([endpointId, count]))
@@ -89,7 +89,7 @@ test('EndpointRegistry: counts are exact, and a second removal has no effect', (
   ])
 })
 
-test('EndpointRegistry: __proto__ is an endpoint like any other', () => {
+test('EndpointRegistry: treats __proto__ as an ordinary endpoint id', () => {
   const registry = new EndpointRegistry()
   const member = upstream()
   registry.add(asRouteKey('__proto__'), member)
@@ -97,7 +97,7 @@ test('EndpointRegistry: __proto__ is an endpoint like any other', () => {
   expect(registry.pick(asRouteKey('constructor'))).toBeUndefined()
 })
 
-test('EndpointRegistry: the same listener id at another endpoint neither ejects nor clears', () => {
+test('EndpointRegistry: ejection state is separate for the same listener id on different endpoints', () => {
   const registry = new EndpointRegistry()
   const own = upstream()
   const copy = { ...upstream(), listenerId: own.listenerId }

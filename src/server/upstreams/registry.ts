@@ -5,18 +5,18 @@ import { listenerKey } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from './upstream.ts'
 
-/** Called whenever the number of an endpoint's upstreams on this node has changed. */
+/** Called whenever an endpoint's local upstream count changes. */
 export type EndpointHandler = (routeKey: RouteKey, upstreamCount: number) => void
 
-/** How long an upstream is skipped that cannot reach its service. */
+/** How long an upstream is ejected after it fails to reach its service. */
 const SUSPENDED = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
-/** The number of an endpoint's upstreams that are compared for a request. */
+/** The maximum number of upstreams that are compared for one request. */
 const COMPARED_MAX = 8
 
 /**
- * The upstreams of one endpoint. `pick` takes the upstream with the fewest requests in flight, and
- * among equals the next one in turn. Of more than COMPARED_MAX upstreams each pick compares others:
+ * One endpoint's upstreams. `pick` chooses the one with the fewest in-flight requests, breaking
+ * ties round-robin. With more than COMPARED_MAX upstreams, each pick compares a different subset:
  *
  *     [ a  b  c  d  e ]      next = 2: compared in the order c, d, e, a, …
  */
@@ -47,17 +47,19 @@ class Group {
 
 const ANY = (): boolean => true
 
-/** The upstreams that are connected to this node and accept requests, by endpoint. */
+/** The local upstreams that accept requests, by endpoint. */
 export class EndpointRegistry {
   private readonly groups = new Map<RouteKey, Group>()
   private readonly watchers: EndpointHandler[] = []
-  /** By endpoint and listener: an agent chooses its id, and may choose that of another. */
+  /**
+   * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
+   */
   private readonly ejections = new OutlierEjection<string>(SUSPENDED)
   /** The key of each upstream in `ejections`. */
   private readonly keys = new WeakMap<LocalUpstream, string>()
   private total = 0
 
-  /** A registry with metrics. */
+  /** Creates a registry and registers its metrics. */
   static measured(metrics: Metrics): EndpointRegistry {
     const registry = new EndpointRegistry()
     metrics.gauge(
@@ -81,12 +83,12 @@ export class EndpointRegistry {
     return this.groups.size
   }
 
-  /** Each endpoint with its number of upstreams; at least one. */
+  /** Yields each endpoint and its upstream count, which is at least 1. */
   *counts(): Generator<readonly [routeKey: RouteKey, upstreamCount: number]> {
     for (const [routeKey, group] of this.groups) yield [routeKey, group.members.length]
   }
 
-  /** Each endpoint with its upstreams. */
+  /** Yields each endpoint and its upstreams. */
   *upstreams(): Generator<readonly [routeKey: RouteKey, upstreams: readonly LocalUpstream[]]> {
     for (const [routeKey, group] of this.groups) yield [routeKey, group.members]
   }
@@ -99,7 +101,7 @@ export class EndpointRegistry {
     this.watchers.push(watcher)
   }
 
-  /** Adds an upstream. The returned call removes it; further calls have no effect. */
+  /** Adds an upstream. Returns an idempotent function that removes it. */
   add(routeKey: RouteKey, upstream: LocalUpstream): () => void {
     let group = this.groups.get(routeKey)
     if (group === undefined) {
@@ -118,14 +120,14 @@ export class EndpointRegistry {
   }
 
   /**
-   * The next upstream of the endpoint that takes requests and is not known to be unable to reach
-   * its service; undefined when there is none.
+   * Picks an upstream for the endpoint that accepts requests and is not ejected. Returns undefined
+   * if there is none.
    */
   pick(routeKey: RouteKey): LocalUpstream | undefined {
     return this.groups.get(routeKey)?.pick(this.isSound)
   }
 
-  /** An upstream that `isFit`, if possible one that is not known to fail to reach its service. */
+  /** Picks an upstream that matches `predicate`, preferring one that is not ejected. */
   pickFit(
     routeKey: RouteKey,
     isFit: (upstream: LocalUpstream) => boolean,
@@ -136,7 +138,7 @@ export class EndpointRegistry {
     )
   }
 
-  /** A tunnel of that listener which takes requests, whether it can reach its service or not. */
+  /** Picks one of the listener's tunnels that accepts requests, even if it is ejected. */
   pickListener(routeKey: RouteKey, listenerId: string): LocalUpstream | undefined {
     return this.groups.get(routeKey)?.pick((upstream) => upstream.listenerId === listenerId)
   }
@@ -145,17 +147,17 @@ export class EndpointRegistry {
     return this.groups.has(routeKey)
   }
 
-  /** An upstream that `pick` leaves out, for requests without another upstream. */
+  /** Picks an upstream regardless of ejection, as a last resort. */
   pickEjected(routeKey: RouteKey): LocalUpstream | undefined {
     return this.groups.get(routeKey)?.pick(ANY)
   }
 
-  /** An upstream cannot reach its service: `pick` leaves it out for a while. */
+  /** Temporarily ejects an upstream that cannot reach its service, so that `pick` skips it. */
   serviceUnreachable(upstream: LocalUpstream): void {
     this.ejections.failed(this.keyOf(upstream), performance.now())
   }
 
-  /** Whether the service of a listener was out of reach just now. */
+  /** Whether a listener is ejected because its service was recently unreachable. */
   isEjected(routeKey: RouteKey, listenerId: string): boolean {
     if (this.ejections.isEmpty) return false
     return this.ejections.isEjected(listenerKey({ routeKey, listenerId }), performance.now())
@@ -168,14 +170,14 @@ export class EndpointRegistry {
 
   private keyOf(upstream: LocalUpstream): string {
     const key = this.keys.get(upstream)
-    assert(key !== undefined, 'the upstream was added')
+    assert(key !== undefined, 'the upstream is registered')
     return key
   }
 
   private remove(routeKey: RouteKey, upstream: LocalUpstream): void {
     const group = this.groups.get(routeKey)
     const index = group?.members.indexOf(upstream) ?? -1
-    assert(group !== undefined && index >= 0, 'a removed upstream was there')
+    assert(group !== undefined && index >= 0, 'the upstream being removed is registered')
     group.members.splice(index, 1)
     this.ejections.recovered(this.keyOf(upstream))
     this.total -= 1

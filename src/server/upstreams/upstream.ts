@@ -6,75 +6,94 @@ import type { PinnableTunnel, PinnedRequest } from './connection-pin.ts'
 
 /** A target for requests: a tunnel to a listener, or a node that has such a tunnel. */
 export interface Upstream {
-  /** Whether it takes requests now. */
+  /** Whether the upstream currently accepts requests. */
   readonly canOpen: boolean
   /**
-   * Whether a stream of a TCP connection reports that its service was reached (`confirmed`).
-   * Without it only the acceptance of the stream is known.
+   * Whether TCP streams report that the service was reached (`confirmed`). Otherwise only the
+   * stream's acceptance is known.
    */
   readonly confirms?: boolean | undefined
-  /** Whether its agent reads which span a request belongs to, and returns its own spans. */
+  /** Whether the agent reads the request's trace context and returns its own spans. */
   readonly readsTrace?: boolean | undefined
-  /** Whether it reads and sends trailers after a length (protocol/late-trailers.ts). */
+  /**
+   * Whether the upstream supports trailers after a fixed-length body (protocol/late-trailers.ts).
+   */
   readonly readsLateTrailers?: boolean | undefined
-  /** Whether each of its streams has to begin with a PROXY header. */
+  /** Whether each stream must start with a PROXY protocol header. */
   readonly readsProxyHeader?: boolean | undefined
-  /** Whether it takes connections with a target, and nothing else (protocol/target.ts). */
+  /** Whether the upstream accepts only connections with a target (protocol/target.ts). */
   readonly dialsTargets?: boolean | undefined
-  /** The node that requests are relayed to; undefined for a tunnel of this node. */
+  /** The node that requests are relayed to. Undefined for a local tunnel. */
   readonly nodeId?: string | undefined
-  /** Where the tunnel comes from: an address and a port. */
+  /** The tunnel's remote address and port. */
   readonly remoteAddress?: string
-  /** Whether its service ends each direction of a connection by itself; by default it does. */
+  /** Whether the upstream supports half-close. Defaults to true. */
   readonly halfCloses?: boolean | undefined
-  /** Opens a stream for one request or connection; undefined when it takes no more. */
+  /** Opens a stream for one request or connection. Returns undefined if no more are accepted. */
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
 }
 
 /** An upstream that is connected to this node. */
 export interface LocalUpstream extends Upstream, PinnableTunnel {
-  /** The address and port of the tunnel's other end. */
+  /** The tunnel's remote address and port. */
   readonly remoteAddress: string
-  /** The agent's announcement: the listener's id and the features of the agent. */
+  /** The agent's announcement, which holds the listener id and the agent's features. */
   readonly agent: AgentAnnouncement
   /**
-   * The id by which nodes name the listener: 32 hexadecimal digits. It is the announced one; the
-   * node makes one for each tunnel of an agent that announces none.
+   * The listener's cluster-wide id, as 32 hex digits. If the agent announces none, the node
+   * generates one per tunnel.
    */
   readonly listenerId: string
-  /** Requests and connections in flight on it. */
+  /** The number of in-flight requests and connections. */
   readonly streamCount: number
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
-  /** Its agent has declined a relayed stream, whose events it no longer sees. */
+  /**
+   * Reports that the agent declined a relayed stream, whose events this upstream no longer sees.
+   */
   declined?(): void
 }
 
-/** A request ends with its response. A TCP connection may be silent for hours. */
+/** A request ends with its response, whereas a TCP connection may stay idle for hours. */
 export type CarriedKind = 'request' | 'connection'
 
-/** What a stream carries; by default a request. A message is the node's own, and is not counted. */
+/**
+ * What a stream carries. Defaults to `request`. A `message` comes from the node itself and is not
+ * counted as traffic.
+ */
 export type StreamKind = CarriedKind | 'message'
 
-/** The properties of a request that decide which upstreams can have it. */
+/** The request attributes that determine which upstreams can serve it. */
 export interface UpstreamSearch {
   readonly routeKey: RouteKey
-  /** That of the socket. */
+  /** The socket's peer address. */
   readonly clientAddress: string
-  /** As trusted proxies name the client. Its unread bytes count for this address, on each node. */
+  /**
+   * The client IP as reported by trusted proxies. Every node charges the request's buffered bytes
+   * to this address.
+   */
   readonly namedAddress: string
   readonly kind: CarriedKind
-  /** The client speaks HTTP/2, so that trailers may follow a body with a length. */
+  /** True for HTTP/2 clients, whose trailers may follow a fixed-length body. */
   readonly hasLateTrailers?: boolean
-  /** Names the client of a TCP connection to services with the PROXY protocol. */
+  /** The PROXY protocol header that identifies a TCP connection's client to the service. */
   readonly proxyHeader?: Uint8Array | undefined
-  /** Begins the stream of a TCP connection that names a target (protocol/target-header.ts). */
+  /**
+   * The header that starts the stream of a TCP connection with a target
+   * (protocol/target-header.ts).
+   */
   readonly targetHeader?: Uint8Array | undefined
-  /** Nodes that have failed for this request, and listeners on a node: `<node>/<listener>`. */
+  /**
+   * The nodes that have failed for this request. A specific listener on a node is listed as
+   * `<node>/<listener>`.
+   */
   readonly triedNodes: Set<string>
-  /** An upstream could not reach its service, so that others known to fail are left out. */
+  /**
+   * Set after an upstream failed to reach its service, to exclude other upstreams that are known to
+   * be failing.
+   */
   healthyOnly?: boolean
-  /** The request's part in a login that belongs to the client's connection. */
+  /** The request's pinning state, for connection-based authentication. */
   readonly pinning?: PinnedRequest | undefined
-  /** It is recorded; `attempt` is the span that an upstream's belong to. */
+  /** Set if the request is traced. `attempt` is the parent of the upstream's spans. */
   trace?: { readonly attempt: SpanContext } | undefined
 }

@@ -6,7 +6,7 @@ import type { AccessMethod } from '../access-method.ts'
 import { type AccessRule, reachOf } from './settings.ts'
 import { hasPath } from './rule-choice.ts'
 
-/** A rule with its place among all. */
+/** An indexed rule, with its position in the evaluation order. */
 interface Entry {
   readonly rule: AccessRule
   readonly place: number
@@ -15,19 +15,19 @@ interface Entry {
 }
 
 /**
- * The rules of access that hold now: those of the file, then those that were made at run time. An
- * endpoint id matches in any case, since the case of a host has no meaning.
+ * The active access rules: those from the config file, followed by those created at run time.
+ * Endpoint ids match case-insensitively, because hostnames do.
  */
 export class AccessRules {
-  /** The ways to be admitted that features offer, by name. */
+  /** The access methods that features provide, by name. */
   readonly methods = new Map<string, AccessMethod>()
-  /** Those that were made at run time; `setMade` changes them. */
+  /** The rules created at run time. Updated by `setRuntimeRules`. */
   made: readonly AccessRule[] = []
-  /** One for each stored rule that is invalid. */
+  /** One problem for each invalid stored rule. */
   faults: readonly Fault[] = []
   private ofFile: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
-  /** Rules for one endpoint, by its id in lower case. */
+  /** The rules without a wildcard, by lowercase endpoint id. */
   private readonly named = new Map<string, Entry[]>()
   private patterns: Entry[] = []
   private readonly watchers: (() => void)[] = []
@@ -37,7 +37,7 @@ export class AccessRules {
     this.index()
   }
 
-  /** In the order in which they are tried. */
+  /** All rules, in evaluation order. */
   get all(): readonly AccessRule[] {
     return this.rules
   }
@@ -47,7 +47,7 @@ export class AccessRules {
     this.index()
   }
 
-  /** Replaces the rules that follow those of the file. */
+  /** Replaces the rules created at run time. */
   setMade(made: readonly AccessRule[]): void {
     this.made = made
     this.faults = made
@@ -55,18 +55,22 @@ export class AccessRules {
       .map((name) => ({
         code: 'invalid-rule',
         subject: name,
-        text: `the rule of access ${name} is invalid and admits nobody`,
-        remedy: '"piko status access" says why; use "piko admin set-rule" or "delete-rule"',
+        text: `access rule ${name} is invalid and denies all requests`,
+        remedy: 'run "piko status access" for the reason, then fix it with "piko admin set-rule" ' +
+          'or "delete-rule"',
       }))
     this.index()
   }
 
-  /** `changed` is called after each `configure` and `setMade`. */
+  /** Registers a callback that runs after each `configure` and `setRuntimeRules`. */
   watch(changed: () => void): void {
     this.watchers.push(changed)
   }
 
-  /** The rules that requests for an endpoint can reach: up to the first without a path. */
+  /**
+   * Returns the rules that can apply to an endpoint, up to and including the first one without a
+   * path.
+   */
   of(routeKey: RouteKey): readonly AccessRule[] {
     if (this.rules.length === 0) return this.rules
     const { tenantId, endpointId } = splitRouteKey(routeKey)

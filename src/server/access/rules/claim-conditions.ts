@@ -1,29 +1,40 @@
 import { foldedAddress } from '../../../auth/claims.ts'
 import { type Caller, valuesOf } from '../caller.ts'
 
-/** One claim that a rule asks for. */
+/** A claim that a rule requires. */
 export interface ClaimCondition {
   readonly name: string
-  /** As they are written. */
+  /** The accepted values, as written in the rule. */
   readonly values: readonly string[]
   readonly accepts: (value: string) => boolean
 }
 
-/** A claim's name may have colons (`cognito:groups`), but none with a blank after it. */
+/**
+ * Matches `name: value`. A claim name may contain colons (`cognito:groups`), but not a colon
+ * followed by a space.
+ */
 const PAIR = /^(.+?): (.+)$/s
 
-/** `*@example.com`: every address of this domain, and of none below it. */
+/**
+ * Matches `*@example.com`, which accepts every address in that domain but not in its subdomains.
+ */
 const OF_DOMAIN = /^\*(@[^\s*@,.]+(?:\.[^\s*@,.]+)*)$/
 
-/** An asterisk that no backslash makes an ordinary character. */
+/** Matches an unescaped asterisk. */
 const WILDCARD = /(?<!\\)\*/
 
-/** A flag has one pair as plain text, so the brackets and quotes of a file would be part of it. */
+/**
+ * Detects YAML syntax in a flag value. A flag takes one pair as a plain string, so brackets and
+ * quotes would become part of the claim.
+ */
 const FILE_SYNTAX = /^\{.*\}$|: (?:\[.*\]|'.*'|".*")$/s
 
 const known = new WeakMap<readonly string[], readonly ClaimCondition[]>()
 
-/** The conditions in a list of `name: value`: one for each name, with all of its values. */
+/**
+ * Parses a list of `name: value` pairs into one condition per claim name, holding all of its
+ * values.
+ */
 export function conditionsOf(pairs: readonly string[]): readonly ClaimCondition[] {
   const cached = known.get(pairs)
   if (cached !== undefined) return cached
@@ -37,7 +48,9 @@ export function conditionsOf(pairs: readonly string[]): readonly ClaimCondition[
   return conditions
 }
 
-/** The first condition that the caller does not meet. One without a name meets none. */
+/**
+ * Returns the first condition that the caller does not satisfy. An anonymous caller satisfies none.
+ */
 export function unmetCondition(
   pairs: readonly string[],
   caller: Caller | undefined,
@@ -48,7 +61,7 @@ export function unmetCondition(
   )
 }
 
-/** Why `name: value` is no condition that a caller can meet; undefined if it is one. */
+/** Validates a `name: value` pair. Returns an error message if no caller could satisfy it. */
 export function pairMistake(pair: string): string | undefined {
   const [, name, value = ''] = PAIR.exec(pair) ?? []
   if (name === undefined) return 'a claim needs a name and a value'
@@ -69,7 +82,7 @@ function conditionOf(name: string, values: readonly string[]): ClaimCondition {
     values.flatMap((value) => OF_DOMAIN.exec(foldedAddress(value))?.[1] ?? []),
   )
   const exact = new Set(values.map((value) => fold(value.replaceAll('\\*', '*'))))
-  // From the first @, so that a name such as a@b@example.com has no domain.
+  // Split at the first @, so that a value such as a@b@example.com matches no domain.
   const domainOf = (value: string): string => foldedAddress(value.slice(value.indexOf('@')))
   const accepts = (value: string): boolean =>
     exact.has(fold(value)) || (domains.size > 0 && domains.has(domainOf(value)))

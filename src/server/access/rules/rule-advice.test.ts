@@ -21,26 +21,26 @@ test.each([
   ['::ffff:10.0.0.1', '10.0.0.0/8', 1],
   ['10.1.0.0/24', '10.1.1.0/24', 0],
   ['fd00::/8', '10.0.0.0/8', 0],
-])('ruleGaps: the network %s and the proxies %s give %i warnings', (network, proxies, count) => {
+])('findRuleGaps: the CIDR range %s with trusted proxies %s produces %i warnings', (network, proxies, count) => {
   expect(gapsOf([{ networks: [network] }], { trustedProxies: [proxies] })).toHaveLength(count)
 })
 
 test.each([
   ['a rule for all endpoints', [{}], false, 'acme, zeta open to everyone'],
-  ['beside keys', [{}], true, 'acme, zeta open to every valid token'],
+  ['a rule for all endpoints and proxy.auth keys', [{}], true, 'acme, zeta open to every valid token'],
   ['a rule for some tenants', [{}, { tenant: 'a*' }], false, 'of zeta open'],
   ['a rule for a path of all tenants', [{}, { tenant: '*', path: '/a' }], false, 'acme, zeta'],
   ['a rule for an endpoint of all tenants', [{}, { tenant: '*', endpoint: 'a' }], false, 'acme'],
   ['a rule for all tenants', [{}, { tenant: '*' }], false, undefined],
-  ['a rule that asks what the port asks', [{ allow: ['token'] }], true, undefined],
+  ['a rule that is no stricter than proxy.auth', [{ allow: ['token'] }], true, undefined],
   ['a public rule', [{ allow: ['public'] }], false, undefined],
   ['a rule for one endpoint', [{ endpoint: 'wiki' }], false, undefined],
-])('ruleGaps: tenants and %s', (_, rules, hasKeys, words) => {
+])('findRuleGaps: checks tenant coverage with %s', (_, rules, hasKeys, words) => {
   const expected = words === undefined ? [] : [expect.stringContaining(words)]
   expect(gapsOf(rules, { hasKeys, tenantIds: ['acme', 'zeta'] })).toEqual(expected)
 })
 
-test('piko config check names the gaps of a file; those of tenants need namespaces', async () => {
+test('piko config check reports rule gaps, and tenant gaps only if tenant namespaces are enabled', async () => {
   const access = [{ endpoint: '*', allow: ['public'], networks: ['10.0.0.0/8'] }]
   const tenants = [{ id: 'acme', auth: { hmac_secret_key: 'k'.repeat(32) } }]
   for (const hasNamespaces of [true, false]) {

@@ -4,7 +4,7 @@ import { endpointPattern } from '../../balancing/endpoint-pattern.ts'
 import { type AccessRule, reachOf } from './settings.ts'
 import { isBelow, segmentsOf } from '../../../http/request-path.ts'
 
-/** Rules that never apply, because an earlier one matches whatever they match. */
+/** Reports rules that never apply because an earlier rule shadows them. */
 export function* unreachedAccessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {
   const covers = rules.map((rule) => coverOf(rule))
   for (const [i, rule] of rules.entries()) {
@@ -15,7 +15,7 @@ export function* unreachedAccessRules(rules: readonly AccessRule[]): Generator<D
   }
 }
 
-/** Rules with a tenant where endpoints have none. */
+/** Reports rules that specify a tenant although tenant namespaces are disabled. */
 export function* tenantlessRules(
   rules: readonly AccessRule[],
   tenantNamespaces: boolean | undefined,
@@ -28,19 +28,19 @@ export function* tenantlessRules(
   }
 }
 
-/** What decides beside the rules themselves whether they keep anyone out. */
+/** The settings outside the rules that affect whether the rules keep anyone out. */
 export interface RuleSurroundings {
   readonly trustedProxies: readonly string[]
   /** Whether `proxy.auth` has keys. */
   readonly hasKeys: boolean
-  /** The tenants that have endpoints of their own. */
+  /** The tenants that have their own endpoint namespace. */
   readonly tenantIds: readonly string[]
 }
 
-/** Further rules and tenants of a warning are counted only. */
+/** A warning lists at most this many rules or tenants, and gives a count for the rest. */
 const NAMES_MAX = 5
 
-/** Warnings about rules that admit more than they seem to. */
+/** Warns about rules that are more permissive than they look. */
 export function* ruleGaps(
   rules: readonly AccessRule[],
   surroundings: RuleSurroundings,
@@ -49,7 +49,10 @@ export function* ruleGaps(
   yield* uncoveredTenants(rules, surroundings)
 }
 
-/** A request that a trusted proxy sends without naming a client has the address of that proxy. */
+/**
+ * Warns if a rule's `networks` include a trusted proxy. A request that the proxy forwards without a
+ * client IP is attributed to the proxy's own address.
+ */
 function* admittedProxies(
   rules: readonly AccessRule[],
   { trustedProxies }: RuleSurroundings,
@@ -59,13 +62,16 @@ function* admittedProxies(
   )
   if (names.length === 0) return
   yield (
-    `the networks of ${someOf(names)} overlap proxy.trusted_proxies: a proxy that names no ` +
-      'client admits all its clients, and a host in both can claim any address; ' +
-      'keep the two lists apart'
+    `the networks of ${someOf(names)} overlap proxy.trusted_proxies: a proxy that does not ` +
+      'forward the client IP gives all its clients access, and a host in both lists can spoof ' +
+      'any address; keep the two lists disjoint'
   )
 }
 
-/** A rule without a tenant matches no endpoint of a tenant, not even with `endpoint: '*'`. */
+/**
+ * Warns about tenants that a catch-all rule misses. A rule without a tenant never matches a
+ * tenant's endpoint, even with `endpoint: '*'`.
+ */
 function* uncoveredTenants(
   rules: readonly AccessRule[],
   { hasKeys, tenantIds }: RuleSurroundings,
@@ -80,15 +86,15 @@ function* uncoveredTenants(
     const open = tenantIds.filter((id) => !patterns.some((pattern) => pattern.test(id)))
     if (open.length === 0) continue
     yield (
-      `${ruleName(rule, rules.indexOf(rule))} matches no endpoint of a tenant, which leaves ` +
-        `those of ${someOf(open)} open to ${hasKeys ? 'every valid token' : 'everyone'}; ` +
-        'add a rule for the endpoint "*" and the tenant "*"'
+      `${ruleName(rule, rules.indexOf(rule))} does not match tenant endpoints, which leaves ` +
+        `those of ${someOf(open)} open to ${hasKeys ? 'every valid token' : 'everyone'}; add a ` +
+        'rule for the endpoint "*" and the tenant "*"'
     )
     return
   }
 }
 
-/** Whether the rule refuses a caller that `proxy.auth` would admit. */
+/** Whether the rule denies some caller that `proxy.auth` would allow. */
 function isStricterThanPort({ allow, networks, claims }: AccessRule, hasKeys: boolean): boolean {
   if (networks.length > 0 || claims.length > 0) return true
   return !allow.includes('public') && !(hasKeys && allow.includes('token'))
@@ -99,7 +105,7 @@ function someOf(names: readonly string[]): string {
   return names.slice(0, NAMES_MAX).join(', ') + more
 }
 
-/** Rules that ask for a token on a port that cannot verify one. */
+/** Reports rules that allow `token`, for a port that has no keys to verify tokens with. */
 export function* keylessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {
   for (const [i, rule] of rules.entries()) {
     if (!rule.allow.includes('token')) continue
@@ -107,13 +113,16 @@ export function* keylessRules(rules: readonly AccessRule[]): Generator<Diagnosti
   }
 }
 
-/** `rule 3 (acme/grafana /api)` */
+/** Formats a rule for messages, such as `rule 3 (acme/grafana /api)`. */
 function ruleName({ tenant, endpoint, path }: AccessRule, index: number): string {
   const name = `${tenant === '' ? '' : `${tenant}/`}${endpoint} ${path}`
   return `rule ${index + 1} (${name.trimEnd()})`
 }
 
-/** The asterisk of a pattern is matched by that of a wider one, and by nothing else. */
+/**
+ * Returns a predicate that tests whether `wider` matches every request that a given rule matches. A
+ * wildcard in that rule is covered only by a wildcard in `wider`.
+ */
 export function coverOf(wider: AccessRule): (rule: AccessRule) => boolean {
   const reach = reachOf(wider).map(({ endpoint, tenant }) => ({
     endpoint: endpointPattern(endpoint.toLowerCase()),

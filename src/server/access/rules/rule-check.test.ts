@@ -4,7 +4,7 @@ import { requestError, localReply } from '../../../net/http/local-reply.ts'
 import { newCheck } from '../access-check.ts'
 import { RuleCheck, joinChallenges } from './rule-check.ts'
 
-/** The reply to a request whose password is that of `caller`. */
+/** Returns the reply to a request that authenticates as `caller` with a password. */
 async function replyOf({
   rule = {},
   request = {},
@@ -30,7 +30,7 @@ test.each([
   [{ groups: ['dev'], team: 'blue' }, 403],
   [{ groups: ['dev'] }, 403],
   [{ groups: ['sales'], team: 'red' }, 403],
-])('RuleCheck: a caller needs one value of each claim, so %j gets %i', async (claims, status) => {
+])('RuleEvaluator: requires one listed value of every claim, so %j gets %i', async (claims, status) => {
   const rule = { claims: ['groups: ops', 'groups: dev', 'team: red'] }
   expect(await statusOf({ rule, caller: { subject: 'ann', groups: claims.groups, claims } })).toBe(
     status,
@@ -40,19 +40,19 @@ test.each([
 test.each([
   ['groups: ops', 'the claim groups of https://id has none'],
   ['email: a@x', 'the claim email of https://id is missing, or not verified'],
-])('RuleCheck: the refusal for %s names the claim', async (pair, detail) => {
+])('RuleEvaluator: the denial for %s mentions the claim', async (pair, detail) => {
   const caller = { issuer: 'https://id', subject: 'ann' }
   expect((await replyOf({ rule: { claims: [pair] }, caller })).detail).toContain(detail)
 })
 
-test('RuleCheck: an address in doubt meets no networks, and rules without them', async () => {
+test('RuleEvaluator: an unverified client IP matches no CIDR range but passes rules without networks', async () => {
   const [rule, caller] = [{ networks: ['10.0.0.0/8'] }, { subject: 'ann' }]
   expect(await statusOf({ rule, caller })).toBe(200)
   expect(await statusOf({ rule, caller, isDoubtful: true })).toBe(403)
   expect(await statusOf({ caller, isDoubtful: true })).toBe(200)
 })
 
-test('RuleCheck: a caller who was revoked is asked for credentials again', async () => {
+test('RuleEvaluator: a revoked caller is challenged for credentials again', async () => {
   const revoked = new RevokedTokens()
   revoked.set('sub:ann', { issuedUntilMs: 1, expiresAtMs: Infinity })
   expect(await statusOf({ revoked, caller: { subject: 'ann' } })).toBe(401)
@@ -66,7 +66,7 @@ test.each([
   ['chunked', [], 401],
   ['none', ['Upgrade', 'websocket'], 401],
   ['none', ['X-HTTP-Method-Override', 'DELETE'], 401],
-])('RuleCheck: a preflight with the body %s and %j gets %i', async (body, more, status) => {
+])('RuleEvaluator: a preflight with body %s and headers %j gets %i', async (body, more, status) => {
   const fields = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
   const request = { method: 'OPTIONS', body, fields }
   expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
@@ -77,7 +77,7 @@ const asking = (challenge?: string) => ({
   ...(challenge !== undefined && { fields: { 'www-authenticate': challenge } }),
 })
 
-test('joinChallenges: a redirect goes before any 401', () => {
+test('joinChallenges: a redirect takes precedence over any 401', () => {
   const redirect = localReply(302, { location: 'https://id.example.com' })
   expect(joinChallenges([asking(), redirect])).toBe(redirect)
 })
@@ -91,7 +91,7 @@ test.each([
     [undefined, 'Basic realm="a"', 'Bearer scope="b"'],
     ['Bearer scope="b"', 'Basic realm="a"'],
   ],
-])('joinChallenges: %j become %j', (challenges, joined) => {
+])('joinChallenges: merges %j into %j', (challenges, joined) => {
   const { fields } = joinChallenges(challenges.map((challenge) => asking(challenge)))
   expect(fields).toEqual({ 'WWW-Authenticate': joined })
 })

@@ -22,10 +22,10 @@ export interface RuleCheckOptions {
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
 }
 
-/** Why one way of a rule does not admit a request. */
+/** The reason one of a rule's access methods rejected a request. */
 interface Refusal {
   readonly reply: LocalReply
-  /** For the log. */
+  /** Used for logging. */
   readonly caller?: Caller | undefined
 }
 
@@ -38,10 +38,10 @@ const NO_PROOF = requestError(
 )
 
 /**
- * Decides whether a request meets one rule, apart from its rate.
+ * Evaluates one access rule for a request, except for its rate limit.
  *
- *     networks ─▶ public, preflight ─▶ each way of allow: identify ─▶ revocation ─▶ claims
- *                                      none admits: the first refusal, else the challenges
+ *     networks ─▶ public, preflight ─▶ each method in allow: identify ─▶ revocation ─▶ claims
+ *                                      if all fail: the first rejection, else the challenges
  */
 export class RuleCheck {
   private readonly options: RuleCheckOptions
@@ -51,7 +51,7 @@ export class RuleCheck {
     this.options = options
   }
 
-  /** Adds the proof by which the request meets the rule to `check`. */
+  /** Evaluates the rule. On success, adds the proof that satisfied it to `check`. */
   run(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
     if (!this.isInNetworks(check, rule)) return OTHER_NETWORK
     if (rule.allow.includes('public')) return this.options.token.doubt(check)
@@ -61,7 +61,10 @@ export class RuleCheck {
     return this.tryFrom(0, check, rule, undefined)
   }
 
-  /** A TCP port at a rule that allows `token`. An open connection has its listener already. */
+  /**
+   * Evaluates a rule that allows `token` for a TCP port connection. An open connection is already
+   * attached to its listener, so the listener's protocol is not checked again.
+   */
   private standIn({ port, opening, routeKey }: AccessCheck, rule: AccessRule): Verdict {
     const current = port?.()
     if (current === undefined || !namesClients(current)) return NOBODY
@@ -93,7 +96,7 @@ export class RuleCheck {
       if (found === undefined || 'status' in found) return next(found && { reply: found })
       const { caller } = found
       if (caller !== undefined && this.options.revoked.has(caller, check.tenantId)) {
-        // A new request gets the challenge, so that a browser logs in again.
+        // A new request gets the challenge instead, so that the browser logs in again.
         return next(check.opening && { reply: DENIALS['revoked-token'], caller })
       }
       const refusal = this.claimRefusal(found, check, rule)
@@ -104,7 +107,10 @@ export class RuleCheck {
     })
   }
 
-  /** A token that is refused may be one for another method, so `challenge` speaks of it. */
+  /**
+   * Authenticates with one method. An invalid token is reported later by `challenge`, because it
+   * may be meant for another method.
+   */
   private identify(
     way: Admission,
     check: AccessCheck,
@@ -129,7 +135,7 @@ export class RuleCheck {
     const claim = `the claim ${unmet.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
     const detail = isUnverified
       ? `${claim} is missing, or not verified by email_verified or trust_email`
-      : `${claim} has none of the values of the rule`
+      : `${claim} has none of the values that the rule requires`
     const own = caller && this.options.methods.get(way)?.denial?.(check, caller, rule)
     return { reply: { ...(own ?? OTHER_CLAIMS), detail }, caller }
   }
@@ -147,12 +153,15 @@ export class RuleCheck {
   }
 }
 
-/** A rule that was made at run time can name what the settings of this node lack. */
+/** A rule created at run time can allow a method that is not configured on this node. */
 function notSetUp(way: Admission): LocalReply {
   return requestError(503, `the rule of this endpoint allows ${way}, which this node lacks`)
 }
 
-/** Fetch §3.3.2. One with a body or an upgrade is none that a browser sent. */
+/**
+ * Whether this is a CORS preflight (Fetch §3.3.2). Browsers never send one with a body or an
+ * upgrade.
+ */
 function isPreflight({ method, body, isTcp, fields }: EdgeRequest): boolean {
   if (method !== 'OPTIONS' || isTcp) return false
   const has = (name: string): boolean => fieldValue(fields, name) !== undefined
@@ -164,15 +173,16 @@ function isPreflight({ method, body, isTcp, fields }: EdgeRequest): boolean {
 const CHALLENGE = /^www-authenticate$/i
 
 /**
- * One reply from those of all methods of a rule: the first that is no 401, such as a redirect to a
- * login; otherwise the first, with the challenges of all (RFC 9110 §11.6.1).
+ * Combines the challenges of a rule's methods into one reply. Returns the first reply that is not a
+ * 401, such as a login redirect. Otherwise returns the first reply, with the WWW-Authenticate
+ * challenges of all (RFC 9110 §11.6.1).
  */
 export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   const [first = requestError(401, 'missing authorization'), second] = replies
   const other = replies.find(({ status }) => status !== 401)
   if (other !== undefined || second === undefined) return other ?? first
   const named = new Set(replies.flatMap((reply) => challengesOf(reply)))
-  // Clients read the first challenge of a scheme only, and some the first of all.
+  // Order matters: clients read only the first challenge per scheme, and some only the very first.
   const bearers = [...named].filter((challenge) => challenge.startsWith('Bearer '))
   if (bearers.length > 0) named.delete('Bearer')
   const others = Object.entries(first.fields ?? {}).filter(([name]) => !CHALLENGE.test(name))
@@ -180,7 +190,7 @@ export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   return { ...first, fields: { ...Object.fromEntries(others), 'WWW-Authenticate': all } }
 }
 
-/** A 401 of Piko's that names none asks for a bearer token. */
+/** Returns a reply's challenges. A Piko 401 without WWW-Authenticate implies `Bearer`. */
 function challengesOf({ fields = {} }: LocalReply): string[] {
   const named = Object.entries(fields).filter(([name]) => CHALLENGE.test(name))
   return named.length === 0 ? ['Bearer'] : named.flatMap(([, values]) => values)

@@ -3,11 +3,11 @@ import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessRule } from './settings.ts'
 import { ANY_PATH, isBelow, readPath, segmentsOf } from '../../../http/request-path.ts'
 
-/** The rules that decide over a request, and why these. */
+/** The rules that apply to a request, and why they were selected. */
 export interface RuleChoice {
-  /** The request has to meet each of them. Several only if `why` is a doubt. */
+  /** The request must satisfy all of them. There is more than one only if the path is ambiguous. */
   readonly rules: readonly AccessRule[]
-  /** No rule is certain to match, so `proxy.auth` decides, too. */
+  /** True if no rule is certain to match, so `proxy.auth` also applies. */
   readonly fallsBack: boolean
   readonly why: keyof typeof CHOICE_REASONS
 }
@@ -15,12 +15,15 @@ export interface RuleChoice {
 export const CHOICE_REASONS = {
   'first-match': 'it is the first rule that matches',
   'no-match': 'no rule matches, so proxy.auth decides',
-  'odd-path': 'services may read this path in different ways, so each rule that may match applies',
-  'other-protocol': 'the protocol of this upgrade may reach any path, so each rule applies',
-  'http-only': 'the rule is about HTTP requests, which Piko cannot see in TCP or TLS connections',
+  'odd-path': 'services may interpret this path differently, so every rule that could match applies',
+  'other-protocol': 'the upgraded protocol could reach any path, so every rule applies',
+  'http-only': 'the rule applies to HTTP requests, which Piko cannot inspect in TCP or TLS connections',
 } as const
 
-/** `rules` are those of the endpoint (`AccessRules.of`). With `http-only` it is refused. */
+/**
+ * Selects the rules that apply to a request from the endpoint's rules (`AccessRules.get`). The
+ * reason `http-only` means that the request must be denied.
+ */
 export function chooseRules(
   rules: readonly AccessRule[],
   { target, isTcp, fields }: Pick<EdgeRequest, 'target' | 'isTcp' | 'fields'>,
@@ -30,7 +33,7 @@ export function chooseRules(
   const aboutHttp = isTcp ? rules.find((rule) => isAboutHttp(rule)) : undefined
   if (aboutHttp !== undefined) return { rules: [aboutHttp], fallsBack: false, why: 'http-only' }
   if (!hasPath(first)) return { rules, fallsBack: false, why: 'first-match' }
-  // The edge never passes on h2c.
+  // h2c is safe because the edge never forwards that upgrade.
   const isOther = listMembers(fields, 'upgrade').some((to) => to !== 'websocket' && to !== 'h2c')
   const path = isOther ? ANY_PATH : readPath(target)
   const doubt = isOther ? 'other-protocol' : 'odd-path'
@@ -44,7 +47,7 @@ export function chooseRules(
   return { rules: chosen, fallsBack: true, why: chosen.length > 0 ? doubt : 'no-match' }
 }
 
-/** Whether the rule is for some paths only. */
+/** Whether the rule applies only to some paths. */
 export function hasPath({ path }: Pick<AccessRule, 'path'>): boolean {
   return path !== '' && path !== '/'
 }

@@ -4,7 +4,7 @@ import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
 const LONGEST = 'a'.repeat(255)
 
 test.each(['*', 'wiki-*', 'my app', 'a.b', 'a/b', 'db:5432', 'café', '$A', `*${LONGEST}*`])(
-  'endpointPatternError: accepts %s, which an id can match',
+  'endpointPatternError: accepts %s, which can match an endpoint id',
   (pattern) => expect(endpointPatternError(pattern)).toBeUndefined(),
 )
 
@@ -17,11 +17,11 @@ test.each([
   ['wiki\nwww', 'control characters'],
   ['${NAME}', 'was not replaced'],
   [`${LONGEST}a`, 'longer than 255 bytes'],
-])('endpointPatternError: refuses %j', (pattern, error) => {
+])('endpointPatternError: rejects %j', (pattern, error) => {
   expect(endpointPatternError(pattern)).toContain(error)
 })
 
-test('tenantPatternError: accepts what the id of a tenant can match, and nothing else', () => {
+test('tenantPatternError: accepts only patterns that can match a tenant id', () => {
   for (const pattern of ['*', 'A.b_c-1', `${'a'.repeat(64)}*`]) {
     expect(tenantPatternError(pattern)).toBeUndefined()
   }

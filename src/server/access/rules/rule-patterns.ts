@@ -1,17 +1,18 @@
 import { unexpanded } from '../../../config/read/expand-env.ts'
 import { endpointIdError } from '../../../net/endpoint-id.ts'
 
-/** A URL, and its host. */
+/** Matches a URL and captures its host. */
 export const URL_WITH_HOST = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#@]*@)?([^/?#]*)/i
 
 const ONE_EACH = 'write one rule for each, or a pattern with *'
 
 /**
- * Why a text cannot be the `endpoint` of a rule; undefined if it can.
+ * Validates a rule's `endpoint` pattern. Returns an error message, or undefined if it is valid.
  *
- * An id may have any character but control characters, so `my app`, `a.b` and `a/b` are accepted.
- * A list, a URL or a variable could be an id as well. But whoever writes one means other endpoints,
- * which the rule would leave unprotected; an id of that form is matched with an asterisk.
+ * An endpoint id may contain anything but control characters, so `my app`, `a.b` and `a/b` are
+ * accepted. A list, URL or variable could technically be an id too, but is rejected: the author
+ * almost certainly means other endpoints, which the rule would leave unprotected. Use an asterisk
+ * to match an id of that form.
  */
 export function endpointPatternError(pattern: string): string | undefined {
   if (pattern !== pattern.trim()) return 'endpoint begins or ends with a blank: delete it'
@@ -30,7 +31,7 @@ export function endpointPatternError(pattern: string): string | undefined {
   return shortest === '' ? undefined : endpointIdError(shortest, '')
 }
 
-/** Why a text cannot be the `tenant` of a rule; undefined if it can. */
+/** Validates a rule's `tenant` pattern. Returns an error message, or undefined if it is valid. */
 export function tenantPatternError(pattern: string): string | undefined {
   if (/^[\w.-]{0,64}$/.test(pattern.replaceAll('*', ''))) return undefined
   return pattern.includes(',')

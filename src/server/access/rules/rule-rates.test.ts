@@ -12,7 +12,7 @@ function ratesOf(rate: string, processCount = 1) {
   return { rates, take }
 }
 
-test('RuleRates: a burst of one window, then one request for each part of it', () => {
+test("RuleRates: allows a burst of one window's requests, then refills at a steady rate", () => {
   const { take } = ratesOf('3/m')
   expect([0, 0, 0, 0].map((nowMs) => take('a', nowMs))).toEqual([0, 0, 0, 20_000])
   expect([15_000, 20_000, 20_000].map((nowMs) => take('a', nowMs))).toEqual([5_000, 0, 20_000])
@@ -23,19 +23,19 @@ test.each([
   ['7/s', 1, 7],
   ['100/s', 4, 25],
   ['1/s', 4, 1],
-])('RuleRates: of %s each of %i processes admits %i at once', (rate, processes, count) => {
+])('RuleRates: a rate of %s split across %i processes gives each a burst of %i', (rate, processes, count) => {
   const { take } = ratesOf(rate, processes)
   const waits = Array.from({ length: 200 }, () => take('a', 1_234.5))
   expect(waits.filter((waitMs) => waitMs === 0)).toHaveLength(count)
 })
 
-test('RuleRates: made-up names share one bucket', () => {
+test('RuleRates: unknown endpoints share one token bucket', () => {
   const { rates, take } = ratesOf('1/h')
   expect([take('made-up-1', 0), take('made-up-2', 0), take('a', 0)]).toEqual([0, 3_600_000, 0])
   expect(rates.size).toBe(2)
 })
 
-test('RuleRates: a full table forgets only buckets that are full', () => {
+test('RuleRates: a full table evicts only fully refilled buckets', () => {
   const { rates, take } = ratesOf('1/m')
   for (let i = 0; i < COUNTS_MAX + 10; i++) take(`served-${i}`, 0)
   expect(rates.size).toBe(COUNTS_MAX + 1)

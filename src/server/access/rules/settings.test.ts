@@ -37,11 +37,11 @@ test.each([
   [{ path: '/api/*' }, 'no wildcards'],
   [{ path: '/a/../b' }, 'must be plain'],
   [{ path: '/a%20b' }, 'must be plain'],
-])('a rule with %j is refused', (rule, message) => {
+])('rejects a rule with %j', (rule, message) => {
   expect(() => rulesOf({ endpoint: 'a', ...rule })).toThrow(message)
 })
 
-test('ruleSettings: names and values may have colons and commas', () => {
+test('toRuleSettings: claim names and values may contain colons and commas', () => {
   const claims = { 'cognito:groups': ['a', 'b: c'], 'https://a.test/ou': 'cn=x,dc=y' }
   expect(ruleSettings(rulesOf({ endpoint: 'a', claims })[0]).claims).toEqual({
     'cognito:groups': ['a', 'b: c'],
@@ -49,7 +49,7 @@ test('ruleSettings: names and values may have colons and commas', () => {
   })
 })
 
-test('unreachedAccessRules: warns of a rule behind one that matches all of its requests', () => {
+test('findShadowedAccessRules: warns about a rule that an earlier rule fully shadows', () => {
   const rules = rulesOf(
     { endpoint: 'app-*', path: '/api' },
     { endpoint: 'app-a', path: '/apis' },
@@ -66,7 +66,7 @@ test('unreachedAccessRules: warns of a rule behind one that matches all of its r
   expect([...tenantlessRules(rules, undefined)]).toEqual([])
 })
 
-test('AccessRules: those of the file go first, up to the first without a path', () => {
+test('AccessRules: lists config file rules first and stops at the first rule without a path', () => {
   const [api, ofTenants, app, all] = rulesOf(
     { endpoint: 'a*', path: '/api' },
     { endpoint: '*', tenant: '*' },

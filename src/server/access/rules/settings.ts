@@ -11,7 +11,7 @@ import { conditionsOf, pairMistake } from './claim-conditions.ts'
 import { prefixError } from '../../../http/request-path.ts'
 import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
 
-/** The words of `allow`. */
+/** The valid values of `allow`. */
 export const ADMISSIONS = ['public', 'token', 'login', 'oauth', 'basic', 'forward'] as const
 export type Admission = (typeof ADMISSIONS)[number]
 
@@ -20,7 +20,10 @@ const WINDOWS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3
 
 const PASSED_MAX = 16
 
-/** Headers that Piko writes itself, or that say how a message is framed and carried. */
+/**
+ * Headers that `forward_headers` may not list: those that Piko sets, and framing and hop-by-hop
+ * headers.
+ */
 const NOT_PASSED = new RegExp(
   '^(x-pi[kc]o-.*|x-forwarded-(for|host|proto|user|email|groups)|x-request-id|cdn-loop|host|' +
     'content-.*|transfer-encoding|trailer|te|expect|connection|upgrade|keep-alive|' +
@@ -31,7 +34,10 @@ const NOT_PASSED = new RegExp(
 /** RFC 6749 §3.3 */
 const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
 
-/** Claims with the values that count, as `conditionsOf` reads them. */
+/**
+ * Declares a setting that lists claims and their accepted values, in the format that
+ * `parseClaimConditions` reads.
+ */
 export function claimList(ifEmpty: IfEmpty, help: string): List<string> {
   const of = text({
     ifEmpty: 'refused',
@@ -48,69 +54,72 @@ const ruleFields = {
     ifEmpty: 'refused',
     allowed: 'the id of one endpoint, or a pattern such as wiki-*',
     check: endpointPatternError,
-    help: 'Endpoints that the rule is for, in any case; * stands for any characters.',
+    help: 'Endpoints that the rule applies to (case-insensitive); * matches any characters.',
   }),
   tenant: text({
     ifEmpty: 'refused',
     allowed: 'the id of one tenant, or a pattern such as acme-*',
     check: tenantPatternError,
     help:
-      'The tenant of these endpoints; * stands for any characters. A rule without it matches no ' +
-      'endpoint of a tenant.',
+      'Tenant that owns the endpoints; * matches any characters. A rule without a tenant ' +
+        "never matches a tenant's endpoint.",
   }),
   path: text({
     ifEmpty: 'refused',
-    help: 'The rule is for this path and those below it, such as /api. Without it, for all.',
+    help: 'Path prefix that the rule applies to, such as /api. By default the rule applies to ' +
+      'all paths.',
     check: prefixError,
   }),
   allow: list<Admission>({
     ifEmpty: 'harmless',
-    of: choice<Admission>(ADMISSIONS, { help: 'A way to be admitted.' }),
+    of: choice<Admission>(ADMISSIONS, { help: 'An access method.' }),
     help:
-      'Who is admitted; one of them is enough, and an empty list admits nobody. public: ' +
-      'everybody. token: a token of proxy.auth. login: a browser that logged in at proxy.login. ' +
-      'oauth: an access token of that provider. basic: a password of users_file. forward: ' +
-      'whoever forward_url accepts.',
+      'Allowed access methods. Any one of them grants access, and an empty list denies ' +
+        'everyone. public: everyone. token: a proxy.auth token. login: a browser logged in ' +
+        'through proxy.login. oauth: an access token from that provider. basic: a password ' +
+        'from users_file. forward: anyone that forward_url accepts.',
   }),
   claims: claimList(
     'refused',
-    'Claims that the caller must have, as in {groups: [ops, dev]}: each of the claims, with ' +
-      'one of its values. realm_access/roles is a nested claim, and *@example.com stands for ' +
-      'the addresses of a domain. As a flag, repeat it for each value: groups: ops.',
+    'Claims that the caller must have, such as {groups: [ops, dev]}. Every listed claim must ' +
+      'have at least one of its values. realm_access/roles selects a nested claim, and ' +
+      '*@example.com matches all addresses in a domain. As a flag, repeat it for each value: ' +
+      'groups: ops.',
   ),
   networks: networks({
     ifEmpty: 'refused',
-    help: 'Addresses or networks (10.0.0.0/8) that the client must be in. Without them, any.',
+    help: 'Client IP allowlist: addresses or CIDR ranges (10.0.0.0/8). By default any address is ' +
+      'allowed.',
   }),
   rate: text({
     ifEmpty: 'refused',
     allowed: 'a number of requests per second, minute or hour: 100/s, 600/m, 1000/h',
     help:
-      'Requests that each node admits by this rule to one endpoint, from all callers together. ' +
-      'Further ones get a 429.',
+      'Rate limit for requests admitted by this rule, per node and endpoint, shared by all ' +
+        'callers. Excess requests get a 429.',
     check: (rate) => (rate === '' || RATE.test(rate) ? undefined : 'rate is not a rate'),
   }),
   preflight: flag({
-    help: 'Whether CORS preflights, which never have credentials, reach the service.',
+    help: 'Whether to forward CORS preflight requests, which never carry credentials, to the service.',
   }),
   usersFile: path({
     ifEmpty: 'harmless',
-    help: 'For basic: a file of users, as htpasswd -B writes it.',
+    help: 'For basic: an htpasswd file, as written by htpasswd -B.',
   }),
   forwardUrl: url({
     ifEmpty: 'harmless',
-    help: 'For forward: the URL that is asked about each request.',
+    help: 'For forward: URL of the auth server that is consulted for each request.',
   }),
   forwardHeaders: list({
     ifEmpty: 'harmless',
-    of: text({ ifEmpty: 'refused', help: 'The name of a header.', check: passedHeaderMistake }),
+    of: text({ ifEmpty: 'refused', help: 'A header name.', check: passedHeaderMistake }),
     help:
-      "For forward: headers of the server's response that the service gets, such as " +
-      'Authorization. Those of the client with these names are removed.',
+      "For forward: headers to copy from the auth server's response to the service, such as " +
+        'Authorization. Client headers with these names are removed.',
   }),
   audiences: list({
     ifEmpty: 'harmless',
-    help: "For oauth: audiences that count beside the endpoint's URL.",
+    help: "For oauth: audiences to accept in addition to the endpoint's URL.",
   }),
   scopes: list({
     ifEmpty: 'refused',
@@ -119,7 +128,7 @@ const ruleFields = {
       help: 'A scope.',
       check: (scope) => (SCOPE.test(scope) ? undefined : 'not a scope'),
     }),
-    help: 'For oauth: scopes that the token must have, all of them.',
+    help: 'For oauth: required scopes. The token must have all of them.',
   }),
 }
 
@@ -127,7 +136,7 @@ const PRINTED_BY_0_3 =
   'endpoint tenant path allow claims networks rate preflight ' +
   'users_file forward_url audiences scopes'
 
-/** One rule of `proxy.access`. Its values are plain JSON. */
+/** One rule in `proxy.access`. Its values are plain JSON. */
 export const accessRuleSection = section(ruleFields, {
   printedKeys: PRINTED_BY_0_3.split(' '),
   check: (rule) => ruleMistakes(rule),
@@ -146,11 +155,14 @@ export const accessRuleSection = section(ruleFields, {
 type RuleFields = typeof ruleFields
 type RuleValues = { readonly [Key in keyof RuleFields]: ConfigOf<RuleFields[Key]> }
 
-/** The endpoints of a rule, as patterns. */
+/** The endpoint and tenant patterns that a rule applies to. */
 export type RuleReach = Pick<RuleValues, 'endpoint' | 'tenant'>
 
 export type AccessRule = RuleValues & {
-  /** Set for a stored rule that this node refuses: it admits nobody to `closes`. */
+  /**
+   * Set for a stored rule that this node considers invalid. All access to the endpoints in `closes`
+   * is denied.
+   */
   readonly invalid?: {
     readonly name: string
     readonly reason: string
@@ -158,7 +170,7 @@ export type AccessRule = RuleValues & {
   }
 }
 
-/** The endpoints that a rule decides over. */
+/** Returns the endpoint patterns that a rule applies to. */
 export function reachOf(rule: AccessRule): readonly RuleReach[] {
   return rule.invalid?.closes ?? [rule]
 }
@@ -169,15 +181,15 @@ export const accessSetting = items(accessRuleSection, {
   reload: true,
   called: { noun: 'endpoint', by: 'endpoint' },
   help:
-    'Who may call which endpoint. The first rule that matches the endpoint, its tenant and the ' +
-    'path decides; without one, proxy.auth does.',
+    'Access rules for endpoints. The first rule that matches the endpoint, tenant and path ' +
+      'applies. If none matches, proxy.auth applies.',
 })
 
 type RuleSettings = Pick<AccessRule, 'endpoint' | 'allow'> & {
   readonly [Key in Exclude<keyof RuleValues, 'claims'> as YamlName<Key>]?: AccessRule[Key]
 } & { readonly claims?: Readonly<Record<string, readonly string[]>> }
 
-/** A rule as a file has it, without the optional settings that are empty. */
+/** Converts a rule to its config file form, omitting empty optional settings. */
 export function ruleSettings(rule: AccessRule): RuleSettings {
   const entries = childrenOf(accessRuleSection).flatMap(({ key, name }): [string, unknown][] => {
     const value = rule[key as keyof RuleValues]
@@ -190,7 +202,7 @@ export function ruleSettings(rule: AccessRule): RuleSettings {
   return Object.fromEntries(entries) as RuleSettings
 }
 
-/** Undefined: no limit. */
+/** Parses a rule's rate limit. Returns undefined if it has none. */
 export function rateOf({
   rate,
 }: Pick<AccessRule, 'rate'>): { requests: number; windowMs: number } | undefined {

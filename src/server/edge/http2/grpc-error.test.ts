@@ -8,7 +8,7 @@ test.each([
   [429, '8'],
   [504, '4'],
   [421, '2'],
-])('grpcErrorFields: a refusal with %i has grpc-status %s', (status, grpcStatus) => {
+])('buildGrpcErrorHeaders: maps HTTP status %i to grpc-status %s', (status, grpcStatus) => {
   const fields = grpcErrorFields({ status, error: '100 % voll: ä', kind: 'request' })
   expect(fieldValue(fields, 'grpc-status')).toBe(grpcStatus)
   expect(fieldValue(fields, 'grpc-message')).toBe('100 %25 voll: %C3%A4')

@@ -1,7 +1,7 @@
 import type { Fields } from '../../../http/fields.ts'
 import type { LocalReply } from '../../../net/http/local-reply.ts'
 
-/** The gRPC status of each HTTP status with which Piko refuses requests. */
+/** Maps the HTTP statuses of Piko's error replies to gRPC status codes. */
 const GRPC_STATUSES: ReadonlyMap<number, number> = new Map([
   [400, 3], // INVALID_ARGUMENT
   [401, 16], // UNAUTHENTICATED
@@ -16,20 +16,20 @@ const GRPC_STATUSES: ReadonlyMap<number, number> = new Map([
 const UNKNOWN = 2
 
 /**
- * An error response in the form that gRPC clients read: a head that is also the trailers, with
- * status 200 (the "Trailers-Only" of the gRPC protocol over HTTP/2).
+ * Builds the headers of a gRPC "Trailers-Only" error response: a single head with status 200 that
+ * also serves as the trailers.
  */
 export function grpcErrorFields(reply: LocalReply): Fields {
   return ['content-type', 'application/grpc', ...grpcStatusFields(reply)]
 }
 
-/** An error response as the trailers of a response that has begun. */
+/** Builds the trailers that report an error after the response has started. */
 export function grpcStatusFields({ status, error }: LocalReply): Fields {
   const grpcStatus = String(GRPC_STATUSES.get(status) ?? UNKNOWN)
   return ['grpc-status', grpcStatus, 'grpc-message', percentEncoded(error)]
 }
 
-/** Printable ASCII except `%` stands for itself. */
+/** Percent-encodes `%` and everything except printable ASCII. */
 function percentEncoded(text: string): string {
   return Array.from(Buffer.from(text), (byte) =>
     byte >= 0x20 && byte < 0x7f && byte !== 0x25

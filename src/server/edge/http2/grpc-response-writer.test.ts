@@ -18,7 +18,7 @@ const sizes = fc.array(
   fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 99_999 })),
 )
 
-/** How many of the first `count` bytes of these messages may pass. */
+/** How many of the first `count` bytes of these messages may be forwarded. */
 function passing(messages: readonly Buffer[], count: number): number {
   let start = 0
   for (const { length } of messages) {
@@ -29,7 +29,7 @@ function passing(messages: readonly Buffer[], count: number): number {
   return start
 }
 
-test('whole messages pass at once, and a part only of a long one', () => {
+test('forwards complete messages immediately, and partial messages only if they are large', () => {
   fc.assert(
     fc.property(lengths, sizes, (messageLengths, pieceSizes) => {
       const messages = messageLengths.map(message)
@@ -49,7 +49,7 @@ test('whole messages pass at once, and a part only of a long one', () => {
   )
 })
 
-test('a body that has no messages passes as it comes', () => {
+test('streams a body that is not gRPC-framed without buffering', () => {
   let passed = ''
   const filter = new GrpcMessages((bytes) => (passed += String(Buffer.from(bytes))))
   for (const piece of ['hel', 'lo', '\0', '\0']) filter.push(Buffer.from(piece))

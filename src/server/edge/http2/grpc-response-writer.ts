@@ -8,14 +8,17 @@ import { grpcErrorFields, grpcStatusFields } from './grpc-error.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
 
 /**
- * Writes the response to a gRPC call, in which Piko's own errors are a status, before the head and
- * after it. No reset can say UNAVAILABLE but REFUSED_STREAM, on which clients repeat the call
- * (gRPC's PROTOCOL-HTTP2, "Errors").
+ * Writes the response to a gRPC call, reporting Piko's errors as a gRPC status both before and
+ * after the head is sent. A stream reset would not do: the only code that maps to UNAVAILABLE is
+ * REFUSED_STREAM, which makes clients retry the call (gRPC's PROTOCOL-HTTP2, "Errors").
  */
 export class GrpcResponseWriter extends Http2ResponseWriter {
-  /** Set from the head on, if the service responds with gRPC. */
+  /** Set once the head is sent, if the service responded with gRPC. */
   private messages: GrpcMessages | undefined
-  /** Bytes that the head has announced and that have not come. Trailers cannot precede them. */
+  /**
+   * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when
+   * this is 0.
+   */
   private missingBytes = 0
   private hasRoom = true
 
@@ -61,23 +64,30 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
   }
 }
 
-/** A flag for compression, and the length of the message in four bytes. */
+/** The message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5
 
-/** The longest message that waits until it is whole. */
+/** The largest message that is buffered until it is complete. */
 export const HELD_MESSAGE_BYTES_MAX = 64 * 1024
 
 /**
- * Passes the body of a gRPC response on in whole messages, so that a status can follow when the
- * upstream dies: some clients report INTERNAL for a part of a message, whatever the status says. No
- * client can use such a part, so nothing is delayed. Long messages pass as they come.
+ * Forwards a gRPC response body in whole messages, so that a status can follow if the upstream
+ * dies. Some clients report INTERNAL after a partial message, whatever the status says. Clients
+ * cannot use a partial message, so buffering adds no latency. Large messages are streamed without
+ * buffering.
  */
 export class GrpcMessages {
   private readonly pass: (bytes: Uint8Array) => void
-  /** Has room for the prefix or, when that is whole, for the message. Undefined between them. */
+  /**
+   * A buffer sized for the prefix or, once that is complete, for the whole message. Undefined
+   * between messages.
+   */
   private held: Buffer | undefined
   private heldBytes = 0
-  /** Bytes of a long message that are still to come; infinite if the body has no messages. */
+  /**
+   * The remaining bytes of a large message that is being streamed. Infinite if the body is not
+   * gRPC-framed.
+   */
   private passingBytes = 0
 
   constructor(pass: (bytes: Uint8Array) => void) {
@@ -103,7 +113,10 @@ export class GrpcMessages {
     this.push(bytes.subarray(end))
   }
 
-  /** Passes on what is held. At the end of a body, its bytes are the service's business. */
+  /**
+   * Forwards any buffered bytes. A partial message at the end of the body is passed on as the
+   * service sent it.
+   */
   flush(): void {
     const { held, heldBytes } = this
     this.held = undefined
@@ -111,7 +124,7 @@ export class GrpcMessages {
     if (held !== undefined) this.pass(held.subarray(0, heldBytes))
   }
 
-  /** Returns the index after the bytes that it took. */
+  /** Copies bytes into the buffer and returns the index after the last byte consumed. */
   private fill(held: Buffer, bytes: Uint8Array, start: number): number {
     const end = Math.min(bytes.length, start + held.length - this.heldBytes)
     held.set(bytes.subarray(start, end), this.heldBytes)
@@ -129,7 +142,10 @@ export class GrpcMessages {
   }
 }
 
-/** The size of the message at `at` with its prefix; infinite if that is no prefix. */
+/**
+ * Returns the size of the message at `offset`, including its prefix, or Infinity if the prefix is
+ * invalid.
+ */
 function sizeAt(bytes: Uint8Array, at: number): number {
   if ((bytes[at] as number) > 1) return Infinity
   let length = 0

@@ -42,7 +42,7 @@ const reset = (id: number) => frames.reset(id, 8)
 const upload = (id: number, kibs: number) =>
   Array.from({ length: kibs / 16 }, () => frames.data(id, 'x'.repeat(16 * KIB)))
 
-/** The frames in `bytes` as text, without those that only set the connection up. */
+/** Describes the frames in `bytes`, omitting connection setup frames. */
 function described(bytes: Buffer, decoder: HeaderDecoder): string[] {
   const texts: string[] = []
   for (let read = readFrame(bytes); read !== undefined; read = readFrame(read.rest)) {
@@ -60,7 +60,7 @@ function described(bytes: Buffer, decoder: HeaderDecoder): string[] {
   return texts
 }
 
-/** A connection in memory, on a clock that the test moves. */
+/** An in-memory connection with a fake clock. */
 function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames.settings()]) {
   let nowMs = 0
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
@@ -123,7 +123,7 @@ function respond({ response }: ClientRequest, ...fields: Fields): ClientRequest[
 
 const idsFrom = (first: number, length: number) => Array.from({ length }, (_, i) => first + 2 * i)
 
-test('Http2Connection: a small response is two frames; repeated fields stay apart', async () => {
+test('Http2Connection: sends a small response in two frames and keeps repeated headers separate', async () => {
   const { send, sent, last, heard } = connected()
   await send(get(1))
   const response = respond(last(), 'Location', '/a', 'Location', '/b')
@@ -137,7 +137,7 @@ test('Http2Connection: a small response is two frames; repeated fields stay apar
   expect(heard).toEqual(['done'])
 })
 
-test('Http2Connection: trailers follow a body with a length', async () => {
+test('Http2Connection: sends trailers after a body with Content-Length', async () => {
   const { send, sent, last } = connected()
   await send(get(1))
   const response = respond(last(), 'Content-Length', '2')
@@ -146,7 +146,7 @@ test('Http2Connection: trailers follow a body with a length', async () => {
   expect((await sent()).slice(1)).toEqual(['DATA 1 2', 'HEADERS 1 grpc-status 0 END'])
 })
 
-test('Http2Connection: the end of a response waits for the window with its bytes', async () => {
+test('Http2Connection: END_STREAM waits for flow control together with the last data', async () => {
   const { send, sent, last } = connected({}, [PREFACE, frames.settings([[4, 1]])])
   await send(get(1))
   const response = respond(last())
@@ -157,30 +157,30 @@ test('Http2Connection: the end of a response waits for the window with its bytes
   expect(await sent()).toEqual(['DATA 1 2 END'])
 })
 
-test('Http2Connection: a refusal has no body for HEAD, and stops an upload', async () => {
+test('Http2Connection: an error reply to HEAD has no body and stops the upload', async () => {
   const { send, sent, last } = connected()
   await send(frames.head(1, http2Head('HEAD', '/')))
   last().replyAndClose(ERROR_REPLIES.missingEndpoint)
   expect(await sent()).toEqual([expect.stringMatching(/:status 400 .* END$/), 'RST 1 0'])
 })
 
-test('Http2Connection: the parts of a cookie are one field, and count as one', async () => {
+test('Http2Connection: joins split Cookie headers and counts them as one header', async () => {
   const { send, last } = connected()
   await send(get(1, ...Array.from({ length: 20 }, (): Http2Field => ['cookie', 'a=b'])))
   expect(last().head.fields.slice(4)).toEqual(['cookie', Array(20).fill('a=b').join('; ')])
 })
 
-test('Http2Connection: a head beyond the limit gets a 431, also as the first one', async () => {
+test('Http2Connection: an oversized head gets a 431, even on the first request', async () => {
   const { send, sent, requests, heard } = connected()
   await send(get(1, ['x', 'y'.repeat(4_096)]), get(3))
   expect(await sent()).toEqual(['HEADERS 1 :status 431 date END'])
   expect([requests.length, heard]).toEqual([1, ['refused: request head too large']])
 })
 
-test('Http2Connection: responses raise the requests per turn, and resets lower them', async () => {
+test('Http2Connection: completed requests raise the per-iteration dispatch limit, and resets lower it', async () => {
   const { socket, requests, send } = connected()
   await settled()
-  /** Sends requests at once. Returns how many of them began in one turn at most. */
+  /** Sends a batch of requests. Returns the most that were dispatched in one iteration. */
   const burst = async (ids: number[]): Promise<number> => {
     requests.length = 0
     socket.push(Buffer.concat(ids.map((id) => get(id))))
@@ -200,7 +200,7 @@ test('Http2Connection: responses raise the requests per turn, and resets lower t
   expect(await burst(idsFrom(401, 10))).toBe(1)
 })
 
-test('Http2Connection: a request that is reset in its read reaches nobody', async () => {
+test('Http2Connection: a request that is reset in the same read is never dispatched', async () => {
   const { requests, heard, send } = connected()
   for (const ids of [idsFrom(1, 250), idsFrom(501, 250)]) {
     await send(...ids.map((id) => get(id)), ...ids.map(reset))
@@ -212,13 +212,13 @@ test.each([
   ['resets', 501, (id: number) => [get(id), reset(id)]],
   ['streams', 2_251, (id: number) => [get(id)]],
   ['PINGs', 10_001, () => [frames.ping()]],
-])('Http2Connection: a flood of %s ends before its first request', async (_name, count, one) => {
+])('Http2Connection: a flood of %s closes the connection before any request is dispatched', async (_name, count, one) => {
   const { socket, requests, heard, send } = connected()
   await send(...idsFrom(1, count).flatMap(one))
   expect([requests, heard, socket.destroyed]).toEqual([[], ['flooded'], true])
 })
 
-test('Http2Connection: a read with many frames takes several turns, and loses none', async () => {
+test('Http2Connection: spreads a large read over several event-loop iterations without losing frames', async () => {
   const { socket, send, sent } = connected()
   await sent()
   socket.push(Buffer.concat(Array.from({ length: 2_000 }, frames.ping)))
@@ -228,7 +228,7 @@ test('Http2Connection: a read with many frames takes several turns, and loses no
   expect(await sent()).toHaveLength(2_001)
 })
 
-test('Http2Connection: a quiet client with a request is sent nothing, and stays', async () => {
+test('Http2Connection: an idle client with an open request is neither pinged nor disconnected', async () => {
   const { socket, send, sent, pass } = connected()
   await send(get(1))
   await pass(3_600_000)
@@ -236,7 +236,7 @@ test('Http2Connection: a quiet client with a request is sent nothing, and stays'
   expect(socket.keepAliveMs).toBe(60_000)
 })
 
-test('Http2Connection: an idle connection closes after its time', async () => {
+test('Http2Connection: closes an idle connection after the idle timeout', async () => {
   const { socket, send, sent, pass, last } = connected()
   await send(get(1))
   await pass(100_000)
@@ -253,7 +253,7 @@ test.each([
   ['SETTINGS', [PREFACE]],
   ['a frame', [PREFACE, frames.settings(), get(1).subarray(0, 12)]],
   ['CONTINUATION', [PREFACE, frames.settings(), frames.head(1, [], { continues: true })]],
-])('Http2Connection: a head that waits for %s ends in time', async (_name, opening) => {
+])('Http2Connection: times out while waiting for %s', async (_name, opening) => {
   const { socket, heard, pass } = connected({}, opening)
   await settled()
   await pass(LIMITS.headMs - 1_000)
@@ -262,7 +262,7 @@ test.each([
   expect([heard, socket.hasEnded]).toEqual([['late'], true])
 })
 
-test('Http2Connection: a stream without credit ends alone, by the write timeout', async () => {
+test('Http2Connection: the write timeout resets only the stream that is blocked by flow control', async () => {
   const { socket, connection, budget, heard, send, sent, pass, last } = connected()
   await send(get(1))
   connection.configure({ ...LIMITS, budget, writeMs: 5_000 })
@@ -273,7 +273,7 @@ test('Http2Connection: a stream without credit ends alone, by the write timeout'
   expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], false])
 })
 
-test('Http2Connection: a client that reads nothing holds little, and is closed', async () => {
+test('Http2Connection: buffers little for a client that does not read, then closes it', async () => {
   const windows = [frames.settings([[4, 2 ** 30]]), frames.windowUpdate(0, 2 ** 30)]
   const { socket, heard, send, pass, last } = connected({}, [PREFACE, ...windows])
   await send(get(1))
@@ -285,7 +285,7 @@ test('Http2Connection: a client that reads nothing holds little, and is closed',
   expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], true])
 })
 
-test('Http2Connection: a closed connection whose last bytes are not read ends', async () => {
+test('Http2Connection: destroys a closing connection whose final bytes are never read', async () => {
   const { socket, send, pass } = connected()
   await settled()
   socket.stopReading()
@@ -294,7 +294,7 @@ test('Http2Connection: a closed connection whose last bytes are not read ends', 
   expect(socket.destroyed).toBe(true)
 })
 
-test('Http2Connection: a request hears why the node ended it', async () => {
+test('Http2Connection: reports to the request why the node reset it', async () => {
   const { heard, send, socket } = connected()
   await send(post(1), post(3), post(5), post(7))
   await settled()
@@ -313,7 +313,7 @@ test('Http2Connection: a request hears why the node ended it', async () => {
   expect(heard).toEqual(['done', 'done'])
 })
 
-test('Http2Connection: a body waits within the budget, and earns credit when read', async () => {
+test('Http2Connection: buffers a body within the budget and sends WINDOW_UPDATE once it is read', async () => {
   const { budget, send, sent, last } = connected()
   await send(post(1), ...upload(1, 256))
   expect([await sent(), budget.heldBytes]).toEqual([[], 256 * KIB])
@@ -321,21 +321,21 @@ test('Http2Connection: a body waits within the budget, and earns credit when rea
   expect([await sent(), budget.heldBytes]).toEqual([Array(2).fill('WINDOW 1 131072'), 0])
 })
 
-test('Http2Connection: a whole body that nobody reads returns to the budget', async () => {
+test('Http2Connection: releases the budget of a complete body that is never read', async () => {
   const { budget, send, last } = connected()
   await send(post(1), frames.data(1, 'unread', { end: true }))
   respond(last()).end([])
   expect(budget.heldBytes).toBe(0)
 })
 
-test('Http2Connection: a body beyond the budget is reset', async () => {
+test('Http2Connection: resets a stream whose body exceeds the buffer budget', async () => {
   const { heard, send } = connected({ budget: new BufferBudget(255 * KIB) })
   await send(post(1))
   await send(...upload(1, 256))
   expect(heard).toEqual(['held too much', 'ended: too many buffered bytes', 'done'])
 })
 
-test('Http2Connection: a client whose uploads crowd the budget waits, and loses none', async () => {
+test('Http2Connection: pauses a client whose uploads fill the buffer budget, without losing data', async () => {
   const { heard, send, socket, budget, last } = connected({ budget: new BufferBudget(256 * KIB) })
   await send(post(1), post(3))
   await send(...upload(3, 144))
@@ -347,7 +347,7 @@ test('Http2Connection: a client whose uploads crowd the budget waits, and loses 
   expect([heard, budget.heldBytes]).toEqual([['held too much'], 144 * KIB])
 })
 
-test('Http2Connection: a malformed request gets a 400 that names the field', async () => {
+test('Http2Connection: a malformed request gets a 400 that names the invalid header', async () => {
   const { heard, send, socket } = connected()
   await send(frames.head(1, [...http2Head('GET', '/'), ['x-odd', 'a\0']], { end: true }))
   await settled()
@@ -355,7 +355,7 @@ test('Http2Connection: a malformed request gets a 400 that names the field', asy
   expect(heard).toEqual(['refused: invalid field value'])
 })
 
-test('Http2Connection: the window of an upload grows on a far link, up to its limit', async () => {
+test('Http2Connection: the upload window grows up to its limit on a high-latency link', async () => {
   const { send, sent, pass, last } = connected({ windowBytesMax: 2 * MIB })
   await pass(100)
   await send(frames.settingsAck(), post(1))
@@ -374,7 +374,7 @@ test('Http2Connection: the window of an upload grows on a far link, up to its li
   expect(mostBytes).toBeLessThanOrEqual(2 * MIB)
 })
 
-test('Http2Connection: a small piece of a body does not keep its whole read', async () => {
+test('Http2Connection: a small body chunk does not retain the whole read buffer', async () => {
   const { requests, send } = connected()
   await send(post(1), post(3))
   const sizes: number[] = []
@@ -383,7 +383,7 @@ test('Http2Connection: a small piece of a body does not keep its whole read', as
   expect(sizes).toEqual([1])
 })
 
-test('Http2Connection: a leaving node serves a first request, and one that crosses', async () => {
+test('Http2Connection: a draining node serves the first request and one that races with GOAWAY', async () => {
   const { connection, requests, send, sent } = connected()
   connection.leave()
   expect(await sent()).toEqual([])
@@ -393,7 +393,7 @@ test('Http2Connection: a leaving node serves a first request, and one that cross
   expect(requests).toHaveLength(2)
 })
 
-test('Http2Connection: when closing, it refuses requests and ends behind the last', async () => {
+test('Http2Connection: refuses new requests while closing, and closes after the last response', async () => {
   const { socket, connection, send, sent, last } = connected()
   await send(get(1))
   connection.close()

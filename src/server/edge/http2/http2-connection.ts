@@ -23,17 +23,17 @@ import { Http2Request, type RequestConnection } from './http2-request.ts'
 import { withDate } from './http2-response-writer.ts'
 
 export interface Http2ConnectionHandler {
-  /** A request has arrived; its body may still be on its way. */
+  /** Called when a request head has arrived. The body may still be in transit. */
   request(request: ClientRequest): void
-  /** A request that the handler has not seen, or the whole connection, ended for this cause. */
+  /** Called when a client error closes the connection, or a request that was not dispatched yet. */
   refused(socket: Socket, cause: Pick<Cause, 'kind' | 'detail'>): void
-  /** A head, or the first SETTINGS, did not arrive within `headMs`. */
+  /** Called when a head, or the first SETTINGS frame, does not arrive within `headTimeoutMs`. */
   late(socket: Socket): unknown
-  /** The client sent far more frames, or cancelled far more requests, than clients do. */
+  /** Called when the client sends far more frames or stream resets than a normal client would. */
   flooded(socket: Socket): void
-  /** A client took no byte of its response for `writeMs`. */
+  /** Called when a client has not read any of its response for `writeTimeoutMs`. */
   stalled(): void
-  /** An upload was reset, or has to wait, because too many bytes wait for their readers. */
+  /** Called when an upload is reset or paused because too much data is buffered. */
   heldTooMuch(socket: Socket): void
 }
 
@@ -41,36 +41,41 @@ export interface Http2ConnectionOptions {
   readonly turn: TurnFlush
   readonly clients: {
     readonly shareOf: (socket: Socket) => TurnShare
-    /** Whether many clients may be behind the address. */
+    /** Whether the address is exempt from per-client limits, because many clients may share it. */
     readonly isExempt: (address: string) => boolean
-    /** Whether it is one of `proxy.trusted_proxies`. */
+    /** Whether the address is in `proxy.trusted_proxies`. */
     readonly isProxy: (address: string) => boolean
   }
   readonly handler: Http2ConnectionHandler
 }
 
-/** Other clients wait for at most so many requests of one connection. */
+/** For fairness, a connection dispatches at most this many requests per event-loop iteration. */
 const REQUESTS_PER_TURN_MAX = 32
 
-/** Other clients wait for at most so many frames of one read, which may have thousands. */
+/**
+ * For fairness, at most this many frames are processed per event-loop iteration. One read can
+ * contain thousands.
+ */
 const FRAMES_PER_TURN_MAX = 256
 
-/** The quiet time after which the operating system asks whether the client's host is there. */
+/** The idle time before TCP keep-alive probes start. */
 const PROBE_MS = 60_000
 
 const STALLED: Cause = {
   kind: 'stalled',
   code: ErrorCode.cancel,
-  detail: 'the peer takes no bytes',
+  detail: 'the peer is not reading',
 }
 
 /**
- * A client's HTTP/2 connection: the socket, the clock and the timers of a `ServerConnection`.
+ * A client's HTTP/2 connection. Provides the socket, clock and timers for a sans-I/O
+ * `ServerConnection`.
  *
- *     socket ─▶ ServerConnection ─▶ waiting ─▶ handler.request      a few in each turn
+ *     socket ─▶ ServerConnection ─▶ queue ─▶ handler.request      a few per event-loop iteration
  *     socket ◀─ SocketOutput ◀─ ServerConnection ◀─ Http2ResponseWriter
  *
- * Requests wait until their read is processed: one that is reset in it costs no tunnel anything.
+ * Requests stay queued until the whole read is processed, so a request that is reset in the same
+ * read never reaches a tunnel.
  */
 export class Http2Connection implements ServerHost, RequestConnection, Flushable, Ticking {
   readonly socket: Socket
@@ -79,24 +84,32 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private readonly output: SocketOutput
   private readonly core: ServerConnection
   private readonly share: TurnShare
-  /** Uploads count apart from responses: a client that is not read can give no credit for those. */
+  /**
+   * The buffer budget key for uploads. They are accounted separately from responses, because a
+   * client whose socket is paused cannot send window updates for its responses.
+   */
   private readonly uploader: string
   private readonly isExempt: boolean
   private limits: Http2Limits
-  /** Set while the connection waits for its share of the event loop, or for memory. */
+  /** True while the connection waits for event-loop time or for buffer memory. */
   private isHeldUp = false
-  /** The rest of a read that was too much work. The socket is paused meanwhile. */
+  /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unread: Uint8Array = NO_BYTES
   private waiting: Http2Request[] = []
-  /** Responses that hold something back, and requests that have ended. */
+  /** Buffered responses and closed requests to flush at the end of this event-loop iteration. */
   private due: Flushable[] = []
   private isDue = false
-  /** Begins at what HTTP/1.1 gets. Each whole exchange adds one, and each reset takes one. */
+  /**
+   * Starts at 1, as for HTTP/1.1. Each completed exchange adds one, and each reset subtracts one.
+   */
   private requestsPerTurn = 1
   private hasServed = false
   private isLeaving = false
   private idleSinceMs = performance.now()
-  /** The stream whose head is incomplete, and since when. Stream 0 is the first SETTINGS. */
+  /**
+   * The stream whose head is incomplete, and since when. Stream 0 stands for the first SETTINGS
+   * frame.
+   */
   private awaited: { readonly id: number; readonly sinceMs: number } | undefined
 
   constructor(socket: Socket, limits: Http2Limits, options: Http2ConnectionOptions) {
@@ -122,21 +135,21 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     return this.core.streamCount
   }
 
-  /** Applies changed timers. */
+  /** Applies changed timeouts. */
   configure(limits: Http2Limits): void {
     this.limits = limits
   }
 
   /**
-   * Asks the client to use another connection from now on (RFC 9113 §6.8). A new connection is told
-   * after its first request: else its client would only dial again.
+   * Sends GOAWAY to move the client to another connection (RFC 9113 §6.8). On a new connection this
+   * waits until the first request, or the client would just keep reconnecting.
    */
   leave(): void {
     this.isLeaving = true
     if (this.hasServed) this.core.goAway(performance.now())
   }
 
-  /** Takes no more requests, and closes when those in flight have their responses. */
+  /** Stops accepting requests, and closes once the in-flight ones have completed. */
   close(): void {
     this.core.stopTaking()
   }
@@ -161,7 +174,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   flushTurn(): void {
     if (this.isBehind) this.work(true)
-    // The loop includes what is added meanwhile.
+    // The loop also visits entries that are added while it runs.
     for (const flushable of this.due) flushable.flushTurn()
     this.due = []
     this.isDue = false
@@ -169,7 +182,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     if (this.isBehind && !this.isHeldUp) this.flushSoon()
   }
 
-  // Called by the core.
+  // Called by ServerConnection.
 
   write(bytes: Uint8Array): void {
     this.output.add(bytes)
@@ -214,7 +227,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     else if (!socket.destroyed) closeGently(socket)
   }
 
-  // Called by the requests.
+  // Called by Http2Request.
 
   later(flushable: Flushable): void {
     this.due.push(flushable)
@@ -242,7 +255,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     if (this.isBehind && !this.isHeldUp) this.flushSoon()
   }
 
-  /** Unless the client must wait: reads some frames and, with `mayPass`, passes requests on. */
+  /**
+   * Processes a batch of frames and, if `mayDispatch` is set, dispatches queued requests. Does
+   * neither while the client is throttled.
+   */
   private work(mayPass: boolean): void {
     const { share, socket } = this
     const hadUnread = this.unread.length > 0
@@ -256,7 +272,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     else if (hadUnread && socket.isPaused()) socket.resume()
   }
 
-  /** Returns whether the client has to wait. In that case `goOn` follows. */
+  /**
+   * Throttles the client if it is over its event-loop or memory budget. If this returns true,
+   * `unthrottle` is called later.
+   */
   private holdUp(): boolean {
     if (this.share.isSpent) this.share.wait(this.goOn)
     else if (this.isCrowding) {
@@ -267,7 +286,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     return true
   }
 
-  /** Whether the client's uploads must reach their services before more of them are read. */
+  /** Whether the client's buffered uploads must drain to their services before more is read. */
   private get isCrowding(): boolean {
     if (this.isExempt || this.core.heldBytes === 0 || this.waiting.length > 0) return false
     return this.limits.budget.isCrowding(this.uploader)
@@ -309,7 +328,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     return headMs > 0 && this.awaited !== undefined && nowMs - this.awaited.sinceMs >= headMs
   }
 
-  /** A client that reads nothing at all would not even get a reset. */
+  /**
+   * Closes the whole connection, since a client that reads nothing would never receive a stream
+   * reset.
+   */
   private stalled(): void {
     this.handler.stalled()
     this.core.fail(STALLED)
@@ -323,7 +345,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 }
 
-/** Whether the client sent something that it must not send. */
+/** Whether the cause is a protocol violation by the client. */
 function isFault({ kind }: Cause): boolean {
   return kind === 'protocol' || kind === 'malformed' || kind === 'head-too-large'
 }

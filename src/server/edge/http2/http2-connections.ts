@@ -4,10 +4,10 @@ import { Http2Connection } from './http2-connection.ts'
 import type { Http2ConnectionOptions } from './http2-connection.ts'
 import type { Http2Limits } from './http2-limits.ts'
 
-/** How long clients of a leaving node may still send requests that are on their way. */
+/** How long a draining node still accepts requests that clients sent before they saw the GOAWAY. */
 const NOTICE_MS = 500
 
-/** The open HTTP/2 connections of the proxy port. */
+/** The proxy port's open HTTP/2 connections. */
 export class Http2Connections implements Ticking {
   private readonly connections = new Set<Http2Connection>()
   private readonly options: Http2ConnectionOptions
@@ -30,10 +30,10 @@ export class Http2Connections implements Ticking {
     for (const connection of this.connections) connection.configure(limits)
   }
 
-  /** Reads HTTP/2 from a socket, whose first bytes may have arrived. */
+  /** Serves HTTP/2 on a socket, which may already have buffered data. */
   accept(socket: Socket): void {
     socket.on('error', () => socket.destroy())
-    // A client without its side could not even take responses: it could give no credit for them.
+    // A half-closed client cannot send window updates, so it could not receive responses either.
     socket.once('end', () => socket.destroy())
     const connection = new Http2Connection(socket, this.limits, this.options)
     this.connections.add(connection)
@@ -41,19 +41,19 @@ export class Http2Connections implements Ticking {
     if (this.isLeaving) connection.leave()
   }
 
-  /** Asks all clients to open other connections, and serves these meanwhile. */
+  /** Asks all clients to reconnect, and keeps serving the existing connections in the meantime. */
   leave(): void {
     if (this.isLeaving) return
     this.isLeaving = true
     for (const connection of this.connections) connection.leave()
   }
 
-  /** Connections that come from now on stay open. */
+  /** Undoes `leave` for new connections. */
   stay(): void {
     this.isLeaving = false
   }
 
-  /** Closes each connection when its requests in flight have their responses. */
+  /** Closes each connection once its in-flight requests have completed. */
   drain(): void {
     this.leave()
     const close = (): void => {

@@ -28,9 +28,12 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
 /** The connection that a request arrived on. */
 export interface RequestConnection {
   readonly socket: Socket
-  /** Flushes at the end of the turn, before the connection writes. */
+  /**
+   * Schedules a flush at the end of the event-loop iteration, before the connection writes to its
+   * socket.
+   */
   later(flushable: Flushable): void
-  /** The stream of a request has closed. */
+  /** Called when a request's stream has closed. */
   ended(cause: Cause | undefined, wasPassed: boolean): void
 }
 
@@ -40,7 +43,7 @@ interface Received {
   readonly fieldsMax: number
 }
 
-/** How the log names the end of a stream that the node has reset. The client gets none of them. */
+/** The reply to log for each reason the node may reset a stream. It is never sent to the client. */
 const ENDINGS = {
   'peer-reset': undefined,
   'peer-go-away': undefined,
@@ -64,9 +67,9 @@ export class Http2Request implements ClientRequest, Flushable {
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
   readonly response: Http2ResponseWriter
-  /** Whether the connection has passed it on to be routed. */
+  /** Whether the connection has dispatched the request for routing. */
   wasPassed = false
-  /** Whether its stream has closed. */
+  /** Whether the request's stream has closed. */
   isOver = false
 
   constructor(connection: RequestConnection, stream: Stream, received: Received) {
@@ -102,7 +105,7 @@ export class Http2Request implements ClientRequest, Flushable {
 
   begin(inFlight: InFlight): void {
     this.inFlight = inFlight
-    // Its end may have been reported already.
+    // The stream may already have closed, in which case the close must be reported again.
     if (this.isOver) this.connection.later(this)
   }
 
@@ -111,7 +114,10 @@ export class Http2Request implements ClientRequest, Flushable {
     this.body.discard()
   }
 
-  /** Reports the end. It waits for this call, since the exchange's own write may have caused it. */
+  /**
+   * Reports the close to the exchange. This is deferred because the exchange's own write may have
+   * caused it.
+   */
   flushTurn(): void {
     if (this.ending !== undefined) this.inFlight?.reply(this.ending)
     const { cause } = this.stream
@@ -144,8 +150,8 @@ export class Http2Request implements ClientRequest, Flushable {
 }
 
 /**
- * Gives the head of an HTTP/2 request the form of an HTTP/1.1 request (RFC 9113 §8.3). The core has
- * checked its syntax.
+ * Converts an HTTP/2 request head to its HTTP/1.1 form (RFC 9113 §8.3). ServerConnection has
+ * already validated the syntax.
  */
 function readHttp2Head(received: RequestHead, hasBody: boolean): ReceivedHead {
   const { method, path: target = '', authority, protocol: upgrade } = received
@@ -160,8 +166,8 @@ function readHttp2Head(received: RequestHead, hasBody: boolean): ReceivedHead {
 }
 
 /**
- * The request as a WebSocket handshake of HTTP/1.1 (RFC 8441 §5). The core refuses `:protocol`
- * unless the node has announced that it takes it.
+ * Converts an extended CONNECT to an HTTP/1.1 WebSocket handshake (RFC 8441 §5). ServerConnection
+ * rejects `:protocol` unless the node has advertised support for it.
  */
 function webSocketHead(head: ReceivedHead, upgrade: string): ReceivedHead {
   const key = randomBytes(16).toString('base64')
@@ -170,13 +176,18 @@ function webSocketHead(head: ReceivedHead, upgrade: string): ReceivedHead {
   return { ...head, method: 'GET', fields, hasBody: false, error, upgrade }
 }
 
-/** The stream carries the other protocol, so the request has no body of its own. */
+/**
+ * Validates an extended CONNECT. The stream carries the WebSocket, so the request cannot have a
+ * body.
+ */
 function errorOfWebSocket({ fields }: ReceivedHead, upgrade: string): string | undefined {
   if (upgrade !== 'websocket') return 'unsupported protocol'
   return fieldValue(fields, 'content-length') === undefined ? undefined : 'invalid content-length'
 }
 
-/** One Cookie may come as several fields, and is one again in HTTP/1.1 (RFC 9113 §8.2.3). */
+/**
+ * Copies the headers, joining split Cookie headers into one as HTTP/1.1 requires (RFC 9113 §8.2.3).
+ */
 function withOneCookie(fields: Fields, received: Readonly<Fields>): Fields {
   let cookie: string | undefined
   for (let i = 0; i < received.length; i += 2) {
@@ -186,7 +197,7 @@ function withOneCookie(fields: Fields, received: Readonly<Fields>): Fields {
     else if (cookie === undefined) cookie = value
     else cookie += `; ${value}`
   }
-  // An empty last part leaves a blank, with which no value may end.
+  // An empty last cookie leaves a trailing space, which is not allowed in a header value.
   if (cookie !== undefined)
     fields.push('cookie', cookie.endsWith(' ') ? cookie.slice(0, -1) : cookie)
   return fields
@@ -199,16 +210,16 @@ function errorOfHead(head: RequestHead, host: string | undefined): string | unde
   return host.toLowerCase() === authority.toLowerCase() ? undefined : 'host and :authority differ'
 }
 
-/** Pieces that are a smaller share of their read are copied. */
+/** Chunks smaller than this fraction of their read buffer are copied. */
 const VIEW_SHARE_MIN = 1 / 8
 
-/** The body of a request on an HTTP/2 stream. The client gets credit for bytes that are read. */
+/** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
 class Http2RequestBody implements RequestBody {
   private readonly stream: Stream
   private handler: BodyHandler | undefined
-  /** Bytes that arrived while nothing read them. */
+  /** Chunks that arrived while the body was paused or had no reader. */
   private held: Uint8Array[] = []
-  /** Set from the end of the body until the handler has heard of it. */
+  /** Set from the end of the body until the handler has been notified. */
   private trailers: Fields | undefined
   private isPassing = false
   private isDiscarded = false
@@ -235,7 +246,10 @@ class Http2RequestBody implements RequestBody {
     this.pass()
   }
 
-  /** Asks the client to stop, when it has the whole response (RFC 9113 §8.1). */
+  /**
+   * Drops the body, and asks the client to stop sending once it has the full response (RFC 9113
+   * §8.1).
+   */
   discard(): void {
     if (this.isDiscarded) return
     this.isDiscarded = true
@@ -244,7 +258,7 @@ class Http2RequestBody implements RequestBody {
     this.stream.finish()
   }
 
-  // Called by the request.
+  // Called by Http2Request.
 
   data(bytes: Uint8Array): void {
     this.held.push(bytes)
@@ -257,7 +271,10 @@ class Http2RequestBody implements RequestBody {
     this.pass()
   }
 
-  /** The handler and the stream may call back, so only the outermost call passes bytes on. */
+  /**
+   * Delivers buffered chunks to the handler. The handler and the stream may re-enter this method,
+   * so only the outermost call delivers.
+   */
   private pass(): void {
     const { handler } = this
     if (handler === undefined || this.isPassing) return
@@ -275,7 +292,10 @@ class Http2RequestBody implements RequestBody {
   }
 }
 
-/** A piece of a body is a view of its whole read, which stays in memory as long as the piece. */
+/**
+ * Copies a small chunk. A chunk is a view into the whole read buffer, and would otherwise keep all
+ * of it in memory.
+ */
 function compacted(bytes: Uint8Array): Uint8Array {
   return bytes.length < VIEW_SHARE_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }

@@ -10,20 +10,23 @@ import type {
 import { renderReply, type LocalReply } from '../../../net/http/local-reply.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
 
-/** A piece up to this size waits for the end of the turn: its frame may be the last one. */
+/**
+ * A first chunk up to this size is buffered until the end of the event-loop iteration, in case its
+ * frame can carry END_STREAM.
+ */
 const HELD_BYTES_MAX = 4_096
 
 export interface Http2ResponseWriterOptions {
   readonly turn: { later(flushable: Flushable): void }
-  /** The method of the request is HEAD. */
+  /** Whether the request method is HEAD. */
   readonly isHead: boolean
   /** Resets the stream with this `ErrorCode`. */
   readonly reset: (code: number) => void
 }
 
 /**
- * Writes a response on an HTTP/2 stream. The head and a first small piece wait for the end of the
- * turn, so that a response without a body is one frame, and a small one two.
+ * Writes a response to an HTTP/2 stream. The head and a small first chunk are buffered until the
+ * end of the event-loop iteration, so an empty response takes one frame and a small one takes two.
  */
 export class Http2ResponseWriter implements ResponseWriter, Flushable {
   private readonly stream: Stream
@@ -62,7 +65,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     return this.stream.write(bytes)
   }
 
-  /** The rest of the request has no reader any more. */
+  /** Ends the response, and discards any remaining request body. */
   end(trailers: Readonly<Fields>): void {
     const { stream, heldBytes } = this
     const isBare = this.heldHead !== undefined && heldBytes.length === 0 && trailers.length === 0
@@ -74,7 +77,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode = ErrorCode.internal } = reply
-    // INTERNAL_ERROR says no more than a 502, which browsers can show.
+    // INTERNAL_ERROR says no more than a 502, so send the 502, which browsers can display.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { fields, body } = renderReply(reply)
     this.head({ status, fields })
@@ -88,7 +91,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     this.options.reset(why?.resetCode ?? ErrorCode.internal)
   }
 
-  /** The body may take minutes. */
+  /** Sends the buffered head and chunk, since the rest of the body may take minutes to arrive. */
   flushTurn(): void {
     const { heldBytes } = this
     this.heldBytes = NO_BYTES
@@ -96,7 +99,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     if (heldBytes.length > 0) this.stream.write(heldBytes)
   }
 
-  // Called by the request.
+  // Called by Http2Request.
 
   drained(): void {
     this.handler?.drained()
@@ -108,7 +111,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     handler?.closed()
   }
 
-  /** Passes the service's reset on, in place of a response. The logs get `status`. */
+  /** Forwards the service's stream reset instead of a response. `status` is only logged. */
   protected sendReset(status: number, code: number): SentResponse {
     this.hasBegun = true
     this.options.reset(code)
@@ -122,7 +125,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 }
 
-/** A response that is passed on must have a Date (RFC 9110 §6.6.1). */
+/** Adds a Date header if it is missing, as required for forwarded responses (RFC 9110 §6.6.1). */
 export function withDate(fields: Readonly<Fields>): Readonly<Fields> {
   if (fieldValue(fields, 'date') !== undefined) return fields
   return [...fields, 'date', new Date().toUTCString()]
