@@ -3,11 +3,11 @@ import { soleHook } from './feature.ts'
 
 const guardFor = () => undefined
 
-test('soleHook: is that of its provider, beside features that have none or are off', () => {
+test("getExclusiveHook: returns the provider's hook and ignores features that lack it or are disabled", () => {
   expect(soleHook([{}, { guardFor }, { guardFor: undefined }], 'guardFor')).toBe(guardFor)
   expect(soleHook([{ guardFor }], 'adminLogin')).toBe(undefined)
 })
 
-test('soleHook: a second provider is a mistake of the program', () => {
+test('getExclusiveHook: throws if two features provide the same hook', () => {
   expect(() => soleHook([{ guardFor }, { guardFor }], 'guardFor')).toThrow('provides guardFor')
 })

@@ -38,12 +38,12 @@ import type { DownloadRoute, EnrollmentRoute, UpstreamPort } from '../tunnels/up
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Database } from '../database/database.ts'
 
-/** The parts of a process that features use. Each worker of a node has its own. */
+/** The per-process services available to features. Each worker of a node has its own set. */
 export interface NodeServices {
   readonly nodeId: string
-  /** How many processes of the node serve clients. */
+  /** The number of processes on this node that serve clients. */
   readonly processCount: number
-  /** As it was at the start; `reload` brings changes. */
+  /** The configuration at startup. Later changes arrive through the `reload` hook. */
   readonly config: ServerConfig
   readonly logger: Logger
   readonly metrics: Metrics
@@ -70,135 +70,155 @@ export interface NodeServices {
   readonly telemetry: RequestTelemetry
   readonly proxy: ProxyPort
   readonly upstream: UpstreamPort
-  /** Ends the tunnels whose listeners a filter of this process would refuse now. */
+  /** Re-runs this process's listener filters and closes the tunnels that they now reject. */
   readonly endRefusedTunnels: () => void
 }
 
-/** Who may use a port of the node. */
+/** Describes who can access one of the node's ports. */
 export interface PortAccess {
   readonly port: 'proxy' | 'upstream' | 'admin' | 'gossip'
-  /** In words: `every host with a token`. */
+  /** A human-readable description, such as `every host with a token`. */
   readonly access: string
   readonly open: boolean
 }
 
-/** The labels of endpoints, as `region=eu`. */
+/** Looks up endpoint labels, such as `region=eu`. */
 export interface EndpointLabels {
-  /** The endpoints with a label that contains `part`, which is in small letters. */
+  /** Finds the endpoints with a label that contains `part`, which must be lowercase. */
   withLabel(part: string): Promise<ReadonlySet<RouteKey>>
   of(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
 }
 
-/** The parts that a node has once, in its primary process. */
+/** The services that exist once per node, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
   readonly problems: ProblemList
   readonly certificates: CertificateList
-  /** Undefined without `state_url`. */
+  /** Undefined if `state_url` is not set. */
   readonly database: Database | undefined
-  /** Whether the node hears no other node although they live: its routing table is wrong. */
+  /**
+   * Whether the node is cut off from peers that are still alive, so that its routing table is
+   * wrong.
+   */
   readonly isIsolated: () => boolean
-  /** Whether the node serves although it has not received the records of the cluster. */
+  /** Whether the node is serving traffic without having synced the cluster's records. */
   readonly isUnsynced: () => boolean
-  /** Whether the node has reason to think that there are nodes which it has never heard. */
+  /** Whether the node suspects that the cluster has nodes which it has not discovered yet. */
   readonly mayMissNodes: () => boolean
-  /** The tunnels of all workers. */
+  /** The node's tunnels, across all workers. */
   readonly tunnels: NodeTunnels
-  /** The values with which the node works, and each setting with its source. */
+  /** The effective configuration, and the source of each setting. */
   readonly configuration: {
     readonly inForce: ServerConfig
     readonly loadedAtMs: number
     rows(): Iterable<SettingRow>
   }
-  /** What one feature offers the others. It is there once all are built. */
+  /** Hooks that one feature provides to other features. Available once all features are built. */
   readonly features: Pick<FeatureParts, 'endpointLabels'>
   portAccess(): readonly PortAccess[]
-  /** Takes the node out of traffic while it runs. The returned call takes it back. */
+  /** Drains the node without stopping it. Returns a function that undoes the drain. */
   drain(): () => void
 }
 
-/** The hooks that one feature at most may provide: see `soleHook`. */
+/** Hooks that at most one feature may provide. See `getExclusiveHook`. */
 interface SoleHooks {
-  /** Admits browsers to the admin port. Primary process only. */
+  /** Authenticates browsers on the admin port. Primary process only. */
   readonly adminLogin?: AdminLogin | undefined
-  /** The responses to an authority. */
+  /** Provides the responses to ACME challenges. */
   readonly challenges?: Challenges
-  /** Hands out the program at the host of agents. */
+  /** Serves the Piko binaries on the host that agents connect to. */
   readonly downloads?: DownloadRoute
-  /** The labels of endpoints, for their list. Primary process only. */
+  /** Provides the labels shown in the endpoint list. Primary process only. */
   readonly endpointLabels?: EndpointLabels | undefined
-  /** Gives tokens to agents at the upstream port, and verifies them there. */
+  /** Issues and verifies agent tokens on the upstream port. */
   readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolled'] }
 }
 
-/** The hook of the feature that provides it. A second one fails the start: one would be ignored. */
+/**
+ * Returns the named hook from the one feature that provides it. A second provider fails startup,
+ * since one of the two would be silently ignored.
+ */
 export function soleHook<Name extends keyof SoleHooks>(
   features: readonly SoleHooks[],
   name: Name,
 ): SoleHooks[Name] | undefined {
   const providers = features.filter((feature) => feature[name] !== undefined)
-  assert(providers.length <= 1, `one feature provides ${name}`)
+  assert(providers.length <= 1, `at most one feature provides ${name}`)
   return providers[0]?.[name]
 }
 
-/** Everything that a feature adds to a process, and the steps of its life. */
+/** Everything that a feature adds to a process, including its lifecycle hooks. */
 export interface FeatureParts extends SoleHooks {
-  /** Respond to calls of other nodes. */
+  /** Handlers for RPCs from other nodes. */
   readonly handlers?: readonly CallHandler[]
-  /** Kinds of shared records that the feature reads when it needs them. */
+  /** Kinds of replicated records that the feature reads on demand. */
   readonly recordKinds?: readonly RecordKind<object>[]
-  /** Kinds of shared records whose changes the feature has to hear of. */
+  /** Change handlers for the kinds of replicated records that the feature watches. */
   readonly recordHandlers?: readonly RecordHandler[]
-  /** The filter for the requests and listeners of an endpoint. */
+  /** Returns the filter to apply to an endpoint's requests and listeners. */
   readonly filterFor?: FilterSource
-  /** A way to be admitted that rules can name. */
+  /** An authentication method that access rules can refer to. */
   readonly accessMethod?: AccessMethod | undefined
-  /** Each request of the proxy port passes it, so a feature that is off has none. */
+  /**
+   * A host that the node serves itself. It is checked for every request on the proxy port, so a
+   * disabled feature should leave it undefined.
+   */
   readonly ownHost?: OwnHost | undefined
-  /** Hears of requests that are over. */
+  /** Is notified of each completed request. */
   readonly watcher?: RequestWatcher
-  /** Certificates of the ports with `tls.acme`, beside those of their files. */
+  /** Provides certificates for ports with `tls.acme`, in addition to those loaded from files. */
   readonly certificates?: CertificateProvider
-  /** A tunnel is connected. The returned call ends it. */
+  /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */
   tunnelOpened?(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
-  /** Before any port opens; an error ends the start. Primary process only. */
+  /** Called before any port is opened. An error aborts startup. Primary process only. */
   load?(): Promise<void>
   /**
-   * The node has joined the cluster: fetches what other nodes hold for it. The node waits for this
-   * before it is ready, 5 s at most. Must not reject. Primary process only.
+   * Called after the node has joined the cluster, to fetch the state that peers hold for it. The
+   * node waits up to 5 s for this before it becomes ready. Must not reject. Primary process only.
    */
   restore?(): Promise<void>
-  /** The node has joined the cluster, and does not wait for this. Primary process only. */
+  /**
+   * Called after the node has joined the cluster. Startup does not wait for it. Primary process
+   * only.
+   */
   start?(): Promise<void>
   reload?(config: ServerConfig): void
   /**
-   * The node was told to stop. It answers calls at least until this has resolved. Must not reject.
-   * Primary process only.
+   * Called when shutdown begins. The node keeps serving RPCs at least until the promise resolves.
+   * Must not reject. Primary process only.
    */
   leave?(): void | Promise<void>
-  /** The last requests are over, and other nodes can still be called. */
+  /**
+   * Called during shutdown, after the last request has finished and while RPCs to peers still work.
+   */
   flush?(): Promise<void>
   /** Primary process only. */
   close?(): void
 }
 
-/** A feature of a node, as the list in node/features.ts has it. */
+/** A feature, in the form in which it is registered in node/features.ts. */
 export interface Feature {
   readonly operations: readonly DescribedOperation[]
-  /** `primary` is undefined in a worker. Undefined: the process has no part of the feature. */
+  /**
+   * Builds the feature for one process. `primary` is undefined in a worker. Returns undefined if
+   * the feature does not run in this process.
+   */
   readonly build: (
     node: NodeServices,
     primary: PrimaryServices | undefined,
   ) => { readonly parts: FeatureParts; readonly operations: readonly BoundOperation[] } | undefined
 }
 
-/** The operations get what `build` returns as their first argument. */
+/**
+ * Defines a feature. Its admin API operations receive the result of `build` as their first
+ * argument.
+ */
 interface Definition<Source, Primary> {
   readonly operations?: readonly Operation<Source>[]
   readonly build: (node: NodeServices, primary: Primary) => NoInfer<Source> & FeatureParts
 }
 
-/** A feature with a part in every process of a node. */
+/** Defines a feature that runs in every process of a node. */
 export function defineFeature<Source>({
   operations = [],
   build,
@@ -212,7 +232,7 @@ export function defineFeature<Source>({
   }
 }
 
-/** A feature of which workers have no part. */
+/** Defines a feature that runs only in the primary process. */
 export function definePrimaryFeature<Source>(
   definition: Definition<Source, PrimaryServices>,
 ): Feature {

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { LogWatch } from '../../../test/support/log-watch.ts'
 import { SavedState } from './saved-state.ts'
 
-test('SavedState: failures are logged, and a failed save is repeated', async () => {
+test('SavedState: logs failures and retries a failed save', async () => {
   const stateDir = await mkdtemp(join(tmpdir(), 'piko-state-'))
   onTestFinished(async () => rm(stateDir, { recursive: true }))
   const logger = new LogWatch()

@@ -4,23 +4,26 @@ import { describeError, errorCode } from '../../std/errors.ts'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { StateFile } from '../records/state-file.ts'
 
-/** A node that is killed loses the changes of so long. */
+/** How often changes are saved. A killed node loses the changes from the last interval. */
 const SAVE_MS = 1_000
 
 export type SavedFile = Pick<StateFile, 'read' | 'write'>
 
 export interface SavedStateOptions {
-  /** '' for memory only. */
+  /** An empty string disables persistence. */
   readonly stateDir: string
   readonly name: string
   readonly content: () => object
   readonly logger: Logger
   readonly timers?: Timers
-  /** In place of the file system. */
+  /** Overrides file system access. */
   readonly fileAt?: (path: string) => SavedFile
 }
 
-/** A file in `state_dir` that follows what a feature holds. The node serves without it, too. */
+/**
+ * Periodically persists a feature's state to a file in `state_dir`. Persistence is best effort: the
+ * node keeps serving if the file cannot be read or written.
+ */
 export class SavedState {
   private readonly options: SavedStateOptions
   private readonly path: string
@@ -37,7 +40,7 @@ export class SavedState {
     this.file = options.stateDir === '' ? undefined : fileAt(this.path)
   }
 
-  /** Reads the file, and begins to save. Rejects only for a file of a later release. */
+  /** Reads the file and starts periodic saving. Rejects only if a newer release wrote the file. */
   async load(): Promise<Readonly<Record<string, unknown>>> {
     if (this.file === undefined) return {}
     const content = await this.file.read().catch((error: unknown) => {
@@ -53,7 +56,7 @@ export class SavedState {
     this.hasChanged = true
   }
 
-  /** Saves the last changes. Never rejects. */
+  /** Stops the timer and saves pending changes. Never rejects. */
   async close(): Promise<void> {
     if (this.cancelTimer === undefined) return
     this.cancelTimer()

@@ -2,7 +2,7 @@ import { defineFeature } from '../feature.ts'
 import { RULE_OPERATIONS } from './rule-operations.ts'
 import { RuleRecords } from './rule-records.ts'
 
-/** Operators list, explain and make the rules that `server/access` applies. */
+/** The admin API to list, explain and manage the access rules that `server/access` enforces. */
 export const access = defineFeature({
   operations: RULE_OPERATIONS,
   build: (node) => {

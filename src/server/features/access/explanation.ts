@@ -7,9 +7,9 @@ import { choosePath } from '../../hosts/host-paths.ts'
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
-/** A request that an operator asks about. */
+/** The hypothetical request that an operator wants explained. */
 export interface Question {
-  /** A whole URL, or a path beside `endpoint`. */
+  /** A full URL, or just a path if `endpoint` is given. */
   readonly url: string
   readonly endpoint?: string | undefined
   readonly tenant?: string | undefined
@@ -18,19 +18,22 @@ export interface Question {
 export interface Explanation {
   readonly endpointId: string
   readonly tenantId: string
-  /** As the service gets it. */
+  /** The request target as the service would receive it. */
   readonly target: string
-  /** Under a host with paths: the one that has chosen the endpoint. */
+  /** For a host with path-based routing, the path prefix that selected the endpoint. */
   readonly hostPath: string | undefined
-  /** All that a request for the endpoint can reach. */
+  /** All rules that can apply to some request for the endpoint. */
   readonly rules: readonly AccessRule[]
   readonly applied: readonly AccessRule[]
   readonly why: string
-  /** Who is admitted, in words. */
+  /** A human-readable description of who is allowed. */
   readonly admits: string
 }
 
-/** The target is taken as written: `URL` would resolve the `..` that rules are wary of. */
+/**
+ * Splits a URL into host and target without normalizing it. `URL` would resolve `..` segments,
+ * which access rules treat as suspicious.
+ */
 const PARTS = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
 
 const WHO = {
@@ -42,7 +45,10 @@ const WHO = {
   forward: 'callers whom the forward server accepts',
 } as const satisfies Record<Admission, string>
 
-/** Finds the rules for a request as the proxy port does. A text is the mistake of the question. */
+/**
+ * Finds the rules that the proxy port would apply to a request. Returns an error message if the
+ * query is invalid.
+ */
 export function explain(node: NodeServices, question: Question): Explanation | string {
   const { hosts, tenants, accessRules, authentication } = node
   const [whole, host = '', rest = ''] = PARTS.exec(question.url) ?? []
@@ -79,7 +85,7 @@ export function explain(node: NodeServices, question: Question): Explanation | s
   return { endpointId, tenantId, target, hostPath, rules, applied: choice.rules, why, admits }
 }
 
-/** Whom a rule admits, in words. */
+/** Returns a human-readable description of who a rule allows. */
 export function admitted(rule: AccessRule): string {
   const { allow, networks, rate, scopes } = rule
   if (allow.length === 0) return 'nobody'

@@ -20,26 +20,29 @@ import {
 } from '../../access/rules/settings.ts'
 import { admitted } from './explanation.ts'
 
-/** The settings of `proxy.access`. Those that are listed here have limits or forms of their own. */
+/**
+ * The API schema for the settings of a `proxy.access` rule. The properties listed here override the
+ * generated ones with their own limits or formats.
+ */
 export const RULE_SETTINGS = {
   ...settingsMembers(accessRuleSection),
-  endpoint: nonEmpty(text('Its endpoints; `*` stands for any characters.', { maxLength: 1_024 })),
+  endpoint: nonEmpty(text('The endpoints that the rule applies to; `*` matches any characters.', { maxLength: 1_024 })),
   tenant: optional(
-    nonEmpty(text('Their tenant; `*` stands for any characters.', { maxLength: 64 })),
+    nonEmpty(text('The tenant of those endpoints; `*` matches any characters.', { maxLength: 64 })),
   ),
   path: optional(
-    nonEmpty(text('The path that it is for, with those below.', { maxLength: 1_024 })),
+    nonEmpty(text('The path that the rule applies to, including its subpaths.', { maxLength: 1_024 })),
   ),
-  allow: mayBeEmpty(list('Who is admitted; empty admits nobody.', word('', ADMISSIONS))),
-  claims: optional(nonEmpty(table('Each claim, with one of its values.', list('', text(''))))),
-  users_file: optional(mayBeEmpty(text('For `basic`: a file of `htpasswd -B`, on every node.'))),
+  allow: mayBeEmpty(list('Who is allowed. An empty list denies everyone.', word('', ADMISSIONS))),
+  claims: optional(nonEmpty(table('Required claims. Each claim must have one of the listed values.', list('', text(''))))),
+  users_file: optional(mayBeEmpty(text('For `basic`: an `htpasswd -B` file, which must exist on every node.'))),
 }
 
-export const ruleSchema = object('AccessRule', 'Who may call which endpoints.', {
-  number: integer('Its place in the order in which rules are tried, from 1.'),
-  name: optional(text('Its name, if the API made it. Without one it is in the configuration.')),
-  admits: text('Who is admitted, in words.'),
-  invalid: optional(text('Why the node refuses this stored rule, which then admits nobody.')),
+export const ruleSchema = object('AccessRule', 'A rule that controls who may call which endpoints.', {
+  number: integer('The position of the rule in evaluation order, starting at 1.'),
+  name: optional(text('The rule name, for rules created through the API. Omitted for rules from the configuration.')),
+  admits: text('A human-readable description of who is allowed.'),
+  invalid: optional(text('Why the node considers this stored rule invalid. An invalid rule denies everyone.')),
   ...RULE_SETTINGS,
 })
 

@@ -23,32 +23,32 @@ export interface RuleSource {
   readonly made: RuleRecords
 }
 
-const explanation = object('AccessExplanation', 'The rules that decide over a request.', {
+const explanation = object('AccessExplanation', 'The access rules that apply to a request.', {
   endpoint_id: text('The endpoint that the request is for.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  path: text('The path of the request, as its service gets it.'),
-  host_path: optional(text('The `path` in `proxy.hosts` that has chosen the endpoint, if any.')),
-  admits: text('Who is admitted, in words.'),
-  applied: list('The numbers of the rules that the request has to meet.', integer('')),
-  why: text('Why these, in words.'),
-  rules: list('All rules of the endpoint that a request can reach.', ruleSchema),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  path: text('The request path as the service receives it.'),
+  host_path: optional(text('The `path` in `proxy.hosts` that selected the endpoint, if any.')),
+  admits: text('A human-readable description of who is allowed.'),
+  applied: list('The numbers of the rules that the request must satisfy.', integer('')),
+  why: text('A human-readable explanation of why these rules apply.'),
+  rules: list('All rules that can apply to some request for the endpoint.', ruleSchema),
 })
 
 export type ExplanationDocument = ValueOf<typeof explanation>
 
-const ruleList = object('AccessRules', 'The rules of access.', {
-  rules: list('The rules, in the order in which they are tried.', ruleSchema),
+const ruleList = object('AccessRules', 'The list of access rules.', {
+  rules: list('The rules, in evaluation order.', ruleSchema),
 })
 
 export type RulesDocument = ValueOf<typeof ruleList>
 
-const written = object('AccessRuleWritten', 'The change is made.', {
-  name: text('The rule.'),
+const written = object('AccessRuleWritten', 'The result of changing an access rule.', {
+  name: text('The rule name.'),
   ...WRITTEN,
 })
 
 const params = {
-  name: text('The name of a rule: up to 64 of `A-Z a-z 0-9 . _ -`.', {
+  name: text('The rule name: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
     pattern: '^[A-Za-z0-9._-]{1,64}$',
   }),
 }
@@ -58,8 +58,9 @@ const listAccessRules = operation({
   method: 'GET',
   path: '/access/rules',
   scope: 'read',
-  summary: 'The rules of access: those of the configuration, then those of the API by name.',
-  query: { invalid: optional(flag('Only the stored rules that the node refuses.')) },
+  summary: 'Lists the access rules: first those from the configuration, then those created through ' +
+    'the API, by name.',
+  query: { invalid: optional(flag('Return only the stored rules that the node considers invalid.')) },
   response: ruleList,
   respond: (source: RuleSource, { query }) => {
     const { all } = source.node.accessRules
@@ -73,12 +74,12 @@ const putAccessRule = operation({
   method: 'PUT',
   path: '/access/rules/{name}',
   scope: 'write',
-  summary: 'Makes a rule of access on all nodes, or replaces it.',
+  summary: 'Creates or replaces an access rule on all nodes.',
   description:
-    'The rules of the configuration are tried first, then these in the order of their names. ' +
-    'A rule that an earlier one overrides is refused with 409.',
+    'Rules from the configuration are evaluated first, then API rules in name order. A rule ' +
+      'that is shadowed by an earlier rule is rejected with 409.',
   params,
-  body: object('AccessRuleSettings', 'A rule, as in `proxy.access`.', RULE_SETTINGS),
+  body: object('AccessRuleSettings', 'An access rule, in the same format as in `proxy.access`.', RULE_SETTINGS),
   auditFields: ({ endpoint, allow }) => ({ 'endpoint-id': endpoint, allow: allow.join(',') }),
   response: written,
   respond: async ({ node, made }: RuleSource, { params: { name }, body }) => {
@@ -103,8 +104,8 @@ const deleteAccessRule = operation({
   method: 'DELETE',
   path: '/access/rules/{name}',
   scope: 'write',
-  summary: 'Deletes a rule of access that the API made.',
-  description: 'Later rules then decide over its endpoints, or `proxy.auth`.',
+  summary: 'Deletes an access rule that was created through the API.',
+  description: "The rule's endpoints then fall back to later rules, or to `proxy.auth`.",
   params,
   response: written,
   respond: async ({ node: { records } }: RuleSource, { params: { name } }) => {
@@ -121,13 +122,13 @@ const explainAccess = operation({
   method: 'GET',
   path: '/access/explain',
   scope: 'read',
-  summary: 'Which rules of access apply to a request, and why.',
+  summary: 'Explains which access rules apply to a request, and why.',
   query: {
     url: mayBeEmpty(
-      text('The URL of the request; with `endpoint`, its path is enough.', { maxLength: 4_096 }),
+      text('The request URL. If `endpoint` is given, a path is enough.', { maxLength: 4_096 }),
     ),
-    endpoint: optional(mayBeEmpty(text('As in `x-piko-endpoint`.', { maxLength: 1_024 }))),
-    tenant: optional(mayBeEmpty(text('As in `x-piko-tenant-id`.', { maxLength: 64 }))),
+    endpoint: optional(mayBeEmpty(text('The endpoint, as in the `x-piko-endpoint` header.', { maxLength: 1_024 }))),
+    tenant: optional(mayBeEmpty(text('The tenant, as in the `x-piko-tenant-id` header.', { maxLength: 64 }))),
   },
   response: explanation,
   respond: (source: RuleSource, { query }) => {

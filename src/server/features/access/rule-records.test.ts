@@ -45,20 +45,20 @@ test.each([
   [{ endpoint: 'https://wiki.acme.io' }, ['wiki', 'acme/wiki']],
   [{ tenant: 'acme, globex' }, ['acme/wiki', 'globex/wiki']],
   [{ tenant: ' ' }, ['wiki']],
-])('the invalid rule %j closes %j, and no others', async (settings, closed) => {
+])('the invalid rule %j denies access to %j and to no other endpoints', async (settings, closed) => {
   const { rule, matched, logged } = await stored(settings)
   expect(rule).toMatchObject({ allow: [], path: '', invalid: { name: 'a' } })
   expect(matched).toEqual(closed)
   expect(logged).toBe(1)
 })
 
-test('an invalid rule closes only its path, if that is valid', async () => {
+test('an invalid rule with a valid path denies access to that path only', async () => {
   expect((await stored({ path: '/api', networks: [] })).rule.path).toBe('/api')
   expect((await stored({ path: 'api' })).rule.path).toBe('')
 })
 
 test.each([{}, { endpoint: 'my app' }, { audiences: [], users_file: '', forward_url: '' }])(
-  'the stored rule %j stays in force',
+  'the stored rule %j remains in effect',
   async (settings) => {
     const { rule, logged } = await stored(settings)
     expect([rule.allow, rule.invalid, logged]).toEqual([['public'], undefined, 0])

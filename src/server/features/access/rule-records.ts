@@ -9,7 +9,10 @@ import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { shaped } from '../../../std/shape.ts'
 import type { NodeServices } from '../feature.ts'
 
-/** A rule that was made by the API, under its name: the settings of `proxy.access`. */
+/**
+ * An access rule created through the API, keyed by name. Holds the same settings as a
+ * `proxy.access` entry.
+ */
 export const ACCESS_RULE = defineRecordKind({
   name: 'access-rule',
   parse: shaped({ endpoint: 'text', tenant: 'text?', settings: 'object' }),
@@ -20,13 +23,19 @@ type RuleValue = NonNullable<ReturnType<typeof ACCESS_RULE.parse>>
 
 type RuleNode = Pick<NodeServices, 'accessRules' | 'authentication' | 'hosts' | 'logger'>
 
-/** The rules that operators made at run time. They follow those of the file, sorted by name. */
+/**
+ * Tracks the access rules created at run time. They are evaluated after the rules from the
+ * configuration file, in name order.
+ */
 export class RuleRecords {
   readonly handler = recordHandler(ACCESS_RULE, (name, record) => this.changed(name, record?.value))
   private readonly node: RuleNode
   private readonly rules = new Map<string, AccessRule>()
   private readonly names = new WeakMap<AccessRule, string>()
-  /** Once for all records of a start, and still before the next request. */
+  /**
+   * Installs the current rules. Batched per microtask, so it runs once for all records loaded at
+   * startup, yet before the next request.
+   */
   private readonly apply = oncePerMicrotask(() => {
     const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
     this.node.accessRules.setMade(sorted.map(([, rule]) => rule))
@@ -36,7 +45,7 @@ export class RuleRecords {
     this.node = node
   }
 
-  /** Undefined for a rule of the file. */
+  /** Returns undefined for a rule from the configuration file. */
   nameOf(rule: AccessRule): string | undefined {
     return this.names.get(rule)
   }
@@ -52,14 +61,15 @@ export class RuleRecords {
   }
 
   /**
-   * A rule that this node refuses, such as one that an earlier release accepted or a later one
-   * wrote, closes what it was meant for. To drop it would open that.
+   * Converts a stored record to a rule. A record that this node considers invalid (for example, one
+   * accepted by an older release or written by a newer one) fails closed: it denies access to the
+   * endpoints it was meant for. Dropping it would leave them unprotected.
    */
   private ruleOf(name: string, { endpoint, tenant = '', settings }: RuleValue): AccessRule {
-    // A record has '' for no tenant.
+    // Records store "no tenant" as an empty string.
     const rule = readRule({ ...settings, endpoint, ...(tenant !== '' && { tenant }) })
     if (typeof rule !== 'string') return rule
-    const text = 'a stored rule of access is invalid and admits nobody; replace or delete it'
+    const text = 'a stored access rule is invalid and denies everyone; replace or delete it'
     this.node.logger.child('records').error(text, { rule: name, reason: rule })
     const { path } = settings as { readonly path?: unknown }
     return {
@@ -71,7 +81,10 @@ export class RuleRecords {
     }
   }
 
-  /** The endpoints that a rule matches as it is written, and those in its lists and URLs. */
+  /**
+   * Guesses which endpoints an invalid rule was meant for: those it matches literally, plus those
+   * named in any list or URL in its `endpoint` and `tenant`.
+   */
   private meantBy(written: RuleReach): RuleReach[] {
     const named = partsOf(written.tenant)
     const tenants = new Set([written.tenant, ...(named.length === 0 ? [''] : named)])
@@ -90,7 +103,7 @@ export class RuleRecords {
   }
 }
 
-/** `a, b`, `[a, b]`, `{a,b}`, or lines. */
+/** Splits a list written as `a, b`, `[a, b]`, `{a,b}` or with one item per line. */
 function partsOf(list: string): string[] {
   const parts = list
     .split(/[,\p{Cc}]/u)
@@ -98,7 +111,10 @@ function partsOf(list: string): string[] {
   return [...new Set(parts)].filter((part) => part !== '')
 }
 
-/** The rule, or what is wrong with its settings: they are read like those of the file. */
+/**
+ * Parses a rule the same way as one in the configuration file. Returns the rule or a validation
+ * error message.
+ */
 export function readRule(settings: Readonly<Record<string, unknown>>): AccessRule | string {
   try {
     return loadValue(accessRuleSection, settings)

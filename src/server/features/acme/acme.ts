@@ -22,8 +22,8 @@ import { serving } from './serving.ts'
 import { usesAcme } from './settings.ts'
 
 /**
- * Automatic certificates (ACME, RFC 8555). One node at a time orders them, and every process serves
- * them. The two sides meet only in the shared records.
+ * Automatic certificates (ACME, RFC 8555). One node at a time orders certificates, and every
+ * process serves them. The two sides communicate only through the replicated records.
  *
  *     CertificateManager ─▶ AcmeClient ─▶ the certificate authority
  *             ▼                                     │ validates
@@ -73,11 +73,11 @@ export const acme = defineFeature({
 })
 
 /**
- * Loads and runs the CertificateManager once a port has `tls.acme`, so that other nodes never load
- * its code. That is at the start or, on a node with workers, after a reload.
+ * Loads and runs the CertificateManager once a port has `tls.acme`, so that nodes without ACME
+ * never load its code. This happens at startup or, on a node with workers, after a reload.
  */
 class LazyManager {
-  /** Set by `stop`. Resolves when the lease is released. */
+  /** Set by `stop`. Resolves once the ordering lease has been released. */
   stopped: Promise<void> | undefined
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
@@ -89,7 +89,7 @@ class LazyManager {
     this.primary = primary
     node.metrics.gauge(
       'piko_acme_certificates',
-      'Names with automatic certificates, by state.',
+      'Number of host names with automatic certificates, by state.',
       () => this.counts(),
     )
     node.events.subscribe(({ type, nodeId }) => {
@@ -100,7 +100,7 @@ class LazyManager {
     })
   }
 
-  /** The URL of the authority's directory; undefined while no port has `tls.acme`. */
+  /** The CA's directory URL, or undefined if no port has `tls.acme`. */
   get directory(): string | undefined {
     const { inForce } = this.primary.configuration
     return usesAcme(inForce) ? inForce.acme.directory : undefined

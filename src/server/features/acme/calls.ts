@@ -1,7 +1,7 @@
 import { shaped } from '../../../std/shape.ts'
 import { defineCall, noBody } from '../../rpc/call.ts'
 
-/** Asks whether all processes of a node have the response to a challenge. */
+/** RPC that checks whether every process of a node has the response to a challenge. */
 export const HAS_CHALLENGE = defineCall<
   { readonly key: string; readonly keyAuthorization: string },
   boolean
@@ -11,9 +11,7 @@ export const HAS_CHALLENGE = defineCall<
   merge: (results) => results.every(Boolean),
 })
 
-/**
- * Asks for the `acme.directory` of a node. The result is '' if none of its ports has `tls.acme`.
- */
+/** RPC that returns a node's `acme.directory`, or '' if none of its ports has `tls.acme`. */
 export const DIRECTORY = defineCall<null, string>({
   name: 'acme.directory',
   parse: noBody,

@@ -17,32 +17,32 @@ export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
   state: word(
-    '`valid`: it has a certificate. `pending`: a valid one is being ordered. `deferred`: it ' +
-      'waits for the weekly budget. `failing`: the last order failed; with `expires`, the ' +
-      'certificate before serves until then. `ineligible`: it cannot be ordered with this name ' +
-      'or these settings.',
+    '`valid`: the name has a certificate. `pending`: a certificate is being ordered. ' +
+      '`deferred`: the order is waiting for room in the weekly budget. `failing`: the last ' +
+      'order failed; if `expires` is set, the previous certificate is served until then. ' +
+      '`ineligible`: no certificate can be ordered for this name or with these settings.',
     CERTIFICATE_STATES,
   ),
-  source: word('Whether the settings name it, or an endpoint needs it.', ['settings', 'endpoint']),
-  issued: optional(time('From when the certificate is valid; missing without one.')),
-  expires: optional(time('When the certificate expires, or has expired; missing without one.')),
-  revoked: optional(time('When an operator has revoked the certificate that is still in use.')),
-  next_attempt: optional(time('When it is ordered or renewed next; missing if nothing needs it.')),
-  explanation_url: optional(text('A page on which the authority explains the time of renewal.')),
-  failures: integer('How many attempts in a row have failed.'),
-  last_error: optional(text('Why the last attempt failed, or why none is made.')),
+  source: word('Whether the name comes from the configuration or from an endpoint.', ['settings', 'endpoint']),
+  issued: optional(time("The start of the certificate's validity period. Omitted if there is no certificate.")),
+  expires: optional(time('When the certificate expires or expired. Omitted if there is no certificate.')),
+  revoked: optional(time('When an operator revoked the certificate that is still being served.')),
+  next_attempt: optional(time('When the next order or renewal is due. Omitted if the name is no longer needed.')),
+  explanation_url: optional(text('A page on which the CA explains its suggested renewal time.')),
+  failures: integer('The number of consecutive failed attempts.'),
+  last_error: optional(text('Why the last attempt failed, or why no attempt is being made.')),
 })
 
-const delegation = object('Delegation', 'An NS record that has to lead to the nodes.', {
+const delegation = object('Delegation', 'An NS record that must point to the nodes.', {
   domain: text('The record is at `_acme-challenge.<domain>`.'),
-  name_server: text('The host that the record names.'),
+  name_server: text('The name server that the record must point to.'),
 })
 
 export const certificateList = object('Certificates', 'The automatic certificates.', {
-  directory: optional(text('The authority; missing if no port has `tls.acme`.')),
-  account_url: optional(text("The cluster's account at the authority, once it is registered.")),
+  directory: optional(text("The CA's directory URL. Omitted if no port has `tls.acme`.")),
+  account_url: optional(text("The URL of the cluster's ACME account, once it is registered.")),
   certificates: list('Sorted by name.', certificate),
-  delegations: optional(list('Missing without `acme.dns.bind_addr`.', delegation)),
+  delegations: optional(list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegation)),
 })
 
 export type CertificateDocument = ValueOf<typeof certificate>
@@ -58,26 +58,27 @@ export const REVOCATION_REASONS = {
 
 export type RevocationReason = keyof typeof REVOCATION_REASONS
 
-export const certificateRequested = object('CertificateRequested', 'An order is about to begin.', {
-  name: text('The name. `GET /api/v1/certificates` shows how its order goes.'),
+export const certificateRequested = object('CertificateRequested', 'A certificate order has been requested.', {
+  name: text('The host name. Use `GET /api/v1/certificates` to follow the order.'),
   ...WRITTEN,
 })
 
 export const certificateRevoked = object(
   'CertificateRevoked',
-  'The authority has revoked the certificate.',
+  'The CA has revoked the certificate.',
   {
-    name: text('The name.'),
+    name: text('The host name.'),
     next: word(
-      '`renewal`: another one is being ordered. `removal`: nothing needs one, so it is deleted.',
+      '`renewal`: a replacement is being ordered. `removal`: the certificate is no longer ' +
+        'needed and is deleted.',
       ['renewal', 'removal'],
     ),
     ...WRITTEN,
   },
 )
 
-export const acmeAccount = object('AcmeAccount', 'The cluster has a new account.', {
-  account_url: text('Its URL, as a CAA record names it in `accounturi`.'),
+export const acmeAccount = object('AcmeAccount', "The cluster's new ACME account.", {
+  account_url: text('The account URL, as used in the `accounturi` parameter of a CAA record.'),
 })
 
 export type RequestedDocument = ValueOf<typeof certificateRequested>

@@ -13,14 +13,14 @@ import type { Levers } from './ordering/levers.ts'
 
 interface Source {
   list(): CertificatesDocument
-  /** Undefined while no port of the node has `tls.acme`. */
+  /** Returns undefined if no port on this node has `tls.acme`. */
   levers(): Levers | undefined
 }
 
 const NO_ACME = new ApiError(409, 'no port of this node has tls.acme')
 
 const params = {
-  name: text('The host name or wildcard, as the list has it.', { maxLength: 253 }),
+  name: text('The host name or wildcard, as shown in the certificate list.', { maxLength: 253 }),
 }
 
 const listCertificates = operation({
@@ -28,7 +28,7 @@ const listCertificates = operation({
   method: 'GET',
   path: '/certificates',
   scope: 'read',
-  summary: 'The automatic certificates, and the state of their orders.',
+  summary: 'Lists the automatic certificates and the state of their orders.',
   response: certificateList,
   respond: (source: Source) => source.list(),
 })
@@ -40,8 +40,8 @@ const renewCertificate = operation({
   scope: 'write',
   summary: 'Orders a certificate now, with a new key.',
   description:
-    'It ends any wait after a failure, and takes a place beyond `acme.weekly_budget`. `warnings` ' +
-    'names the limits of the authority that the order may hit.',
+    'Skips any backoff after a failure, and may exceed `acme.weekly_budget`. `warnings` ' +
+      'lists the CA rate limits that the order may hit.',
   params,
   response: certificateRequested,
   respond: async (source: Source, { params: { name } }) =>
@@ -53,13 +53,13 @@ const revokeCertificate = operation({
   method: 'POST',
   path: '/certificates/{name}/revoke',
   scope: 'write',
-  summary: 'Has the authority revoke a certificate, and replaces it.',
-  description: 'The revoked certificate stays in use until the next one has arrived.',
+  summary: 'Revokes a certificate at the CA and replaces it.',
+  description: 'The revoked certificate is still served until its replacement has been issued.',
   params,
   body: object('CertificateRevocation', 'Why the certificate is revoked.', {
     reason: optional(
       word(
-        'The authority publishes it; `unspecified` by default.',
+        'The revocation reason, which the CA publishes. Defaults to `unspecified`.',
         Object.keys(REVOCATION_REASONS) as RevocationReason[],
       ),
     ),
@@ -75,8 +75,8 @@ const replaceAcmeAccount = operation({
   method: 'POST',
   path: '/acme/account',
   scope: 'write',
-  summary: 'Registers a new account at the authority, in place of the present one.',
-  description: 'The certificates stay in use. Names that fail are tried again at once.',
+  summary: 'Registers a new ACME account to replace the current one.',
+  description: 'Existing certificates stay in use. Failing names are retried immediately.',
   response: acmeAccount,
   respond: async (source: Source) => source.levers()?.replaceAccount() ?? NO_ACME,
 })

@@ -11,25 +11,26 @@ import { isPublic, nameSources, WantedNames, type NameSources } from './ordering
 import { CERTIFICATE, PROGRESS } from './records.ts'
 
 const CHECK_MS = 1_000
-/** How many tunnels one check asks to dial again. */
+/** The maximum number of tunnels asked to reconnect per check. */
 const REDIALS_MAX = 50
 
 /**
- * Tells listeners which of their host names get no certificate. Each process answers from its own
- * settings and records, so a handshake waits for nobody.
+ * Tells listeners which of their host names will not get a certificate. Each process decides from
+ * its local configuration and records, so a handshake never waits for another process or node.
  *
- * A notice travels in the handshake only. When many endpoints connect at once, the budget is used
- * up after their handshakes. Those without a place are then asked to dial again, which they do
- * before they leave their tunnel, and so they get the notice.
+ * Notices can only be sent in the handshake. When many endpoints connect at once, the weekly budget
+ * may run out after their handshakes have completed. Listeners that did not fit into the budget are
+ * then asked to reconnect. They open the new tunnel before closing the old one, and get the notice
+ * in its handshake.
  */
 export class ListenerAdvice {
   private readonly node: NodeServices
   private readonly primary: PrimaryServices | undefined
-  /** That of a worker. */
+  /** The most recently loaded configuration. Only used in workers. */
   private reloaded: ServerConfig
   private readonly wanted = cachedByCost(() => new WantedNames(this.sources, Date.now()))
   private readonly budget = cachedByCost(() => recordedBudget(this.sources, Date.now()))
-  /** The tunnels with names that have no place in the budget yet, but might get one. */
+  /** Tunnels with host names that are not yet admitted to the weekly budget, but still might be. */
   private readonly waiting = new Map<Tunnel, readonly string[]>()
   private timer: NodeJS.Timeout | undefined
 
@@ -51,7 +52,7 @@ export class ListenerAdvice {
     ]
   }
 
-  /** A tunnel is connected. The returned call ends it. */
+  /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */
   opened(tunnel: Tunnel): () => void {
     const readsNotices = tunnel.movesFirst && tunnel.agent.features.has('notices')
     const names = (readsNotices ? this.namesOf(tunnel).asked : []).filter(
@@ -72,7 +73,10 @@ export class ListenerAdvice {
     return nameSources(this.node, this.config)
   }
 
-  /** The listener's names that nothing covers. A TCP listener does not ask for those of its id. */
+  /**
+   * Returns the listener's host names that no certificate covers. A TCP-only listener does not
+   * request certificates for the names derived from its endpoint ID.
+   */
   private namesOf({ routeKey, hosts, agent }: CertifiedListener) {
     if (!this.config.proxy.tls.acme || agent.features.has('serves-tls')) {
       return { asked: [], unasked: [] }
@@ -102,7 +106,7 @@ export class ListenerAdvice {
     return { host, notice, isFinal: untilMs === undefined }
   }
 
-  /** Whether the name needs a place in the budget. */
+  /** Whether the name still has to be admitted to the weekly budget. */
   private isNew(name: string): boolean {
     const { records } = this.node
     if (records.get(CERTIFICATE, name) !== undefined) return false

@@ -3,11 +3,11 @@ import { hashOf } from '../../records/record.ts'
 import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
 import type { ChallengeType } from './settings.ts'
 
-/** How many names a cluster may have certificates for. */
+/** The maximum number of host names for which a cluster holds certificates. */
 export const NAMES_MAX = 10_000
 
 /**
- * A certificate, by the one name that it is for, in lower case: `shop.example.com` or
+ * A certificate, keyed by the single lowercase name that it covers: `shop.example.com` or
  * `*.example.com`. `chain` and `key` are PEM. The record expires with the certificate.
  */
 export const CERTIFICATE = defineRecordKind({
@@ -18,9 +18,14 @@ export const CERTIFICATE = defineRecordKind({
     directory: 'text',
     notBeforeMs: 'integer',
     notAfterMs: 'integer',
-    /** When Piko got it. Authorities backdate `notBefore`, so that does not tell the age. */
+    /**
+     * When Piko received the certificate. CAs backdate `notBefore`, so it does not give the age.
+     */
     receivedMs: 'integer?',
-    /** When it got the name's earlier certificates of that week. Authorities limit their number. */
+    /**
+     * When Piko received this name's earlier certificates within the past week. CAs rate-limit such
+     * duplicates.
+     */
     earlierMs: 'list?',
   }),
   budget: NAMES_MAX,
@@ -28,8 +33,9 @@ export const CERTIFICATE = defineRecordKind({
 })
 
 /**
- * An operator's request for a new order, by the name. It holds until an order begins for it, or the
- * name has another certificate. No job writes it, so a job that is running cannot undo it.
+ * An operator's request for a new order, keyed by host name. It stays pending until an order starts
+ * for it or the name gets another certificate. Ordering jobs never write this record, so a running
+ * job cannot overwrite the request.
  */
 export const REQUEST = defineRecordKind({
   name: 'acme-request',
@@ -38,8 +44,8 @@ export const REQUEST = defineRecordKind({
 })
 
 /**
- * A certificate that an operator has revoked, by `certificateKey`, until it expires. It is a record
- * of its own, so that it still holds when a backup brings the certificate back.
+ * Marks a certificate as revoked by an operator, until it expires. Keyed by `certificateKey`. It is
+ * a separate record so that the revocation survives restoring the certificate from a backup.
  */
 export const REVOCATION = defineRecordKind({
   name: 'acme-revocation',
@@ -47,82 +53,90 @@ export const REVOCATION = defineRecordKind({
   budget: NAMES_MAX,
 })
 
-/** Tells the certificates of a name apart. */
+/** Returns a key that identifies one specific certificate of a host name. */
 export function certificateKey(name: string, certificate: StoredCertificate | undefined): string {
   return `${name} ${certificate?.receivedMs ?? certificate?.notAfterMs ?? 0}`
 }
 
-/** The response to a challenge that the authority is about to validate, by `challengeKey`. */
+/** The response to a challenge that the CA is about to validate, keyed by `challengeKey`. */
 export const CHALLENGE = defineRecordKind({
   name: 'acme-challenge',
   parse: shaped({ name: 'text', keyAuthorization: 'text' }),
   budget: 1_000,
 })
 
-/** `subject` is the host name for tls-alpn-01, and else the token. */
+/** `subject` is the host name for tls-alpn-01, and the token for other challenge types. */
 export function challengeKey(type: ChallengeType, subject: string): string {
   return `${type} ${subject}`
 }
 
-/** The private key of the cluster's account at an authority, by the hash of the directory's URL. */
+/** The private key of the cluster's ACME account, keyed by the hash of the CA's directory URL. */
 export const ACCOUNT = defineRecordKind({
   name: 'acme-account',
   parse: shaped({
     key: 'text',
-    /** The authority's URL for the account. 0.3.0 stored keys without it. */
+    /** The account URL at the CA. Missing in records written by 0.3.0. */
     url: 'text?',
-    /** When it took the place of a dead account, if no operator asked for that. */
+    /**
+     * When this account automatically replaced one that no longer worked. Not set if an operator
+     * requested the replacement.
+     */
     replacedMs: 'integer?',
   }),
   budget: 100,
   hasPrivateKeys: true,
 })
 
-/** The key of the ACCOUNT record for a directory. */
+/** Returns the key of the ACCOUNT record for a directory URL. */
 export function accountIdOf(directory: string): string {
   return hashOf(directory).toString('hex')
 }
 
-/** The state of the orders for one name, by that name. With it, any node can continue them. */
+/** The ordering state of one host name, keyed by that name. It lets any node resume the order. */
 export const PROGRESS = defineRecordKind({
   name: 'acme-progress',
   parse: shaped({
     directory: 'text',
     /** `notAfterMs` of the certificate that the next order replaces; 0 if there is none. */
     replacesMs: 'integer',
-    /** From when the name counts in the weekly budget, and for which tenant; 0 if it does not. */
+    /**
+     * When the name started counting against the weekly budget (0 if it does not), and for which
+     * tenant.
+     */
     admittedMs: 'integer',
     tenantId: 'text',
-    /** The type of challenge that the next order uses. */
+    /** The challenge type to use for the next order. */
     challenge: 'text?',
     /** The order in progress, and the private key for its certificate. */
     orderUrl: 'text?',
     orderKey: 'text?',
-    /** The id of the account that placed it, when it did, and how often the order has failed. */
+    /**
+     * The ID of the account that placed the order, when it was placed, and how often it has failed.
+     */
     orderAccount: 'text?',
     orderedMs: 'integer?',
     orderFailures: 'integer?',
-    /** The failed attempts in a row, the last error, and when to try again. */
+    /** The number of consecutive failed attempts, the last error, and when to retry. */
     failures: 'integer',
     error: 'text?',
     retryMs: 'integer?',
-    /** A hash of the settings with which the last attempt began. */
+    /** A hash of the settings used for the last attempt. */
     settings: 'text?',
-    /** The last REQUEST for which an order was begun. */
+    /** The ID of the last REQUEST for which an order was started. */
     requestId: 'text?',
-    /** Whether `retryMs` is the end of a rate limit of the authority. */
+    /** Whether `retryMs` is the time at which a CA rate limit resets. */
     isLimited: 'boolean?',
-    /** Those of the failures that count against the authority's limits, as validations do. */
+    /** How many of the failures count against the CA's rate limits, as failed validations do. */
     failedValidations: 'integer?',
-    /** When to renew according to the authority (RFC 9773), and when to ask it again. */
+    /** The renewal time suggested by the CA (ARI, RFC 9773), and when to poll ARI again. */
     renewMs: 'integer?',
     askMs: 'integer?',
-    /** The temporary errors in a row of that question, and the page that explains the answer. */
+    /** The number of consecutive transient ARI errors, and the CA's explanation URL. */
     askFailures: 'integer?',
     explanationUrl: 'text?',
-    /** The end of the advised window, if that is within the certificate's first day. */
+    /** The end of the suggested renewal window, if it falls within the certificate's first day. */
     urgentMs: 'integer?',
-    /** How many certificates in a row were replaced after such advice. */
+    /** How many consecutive certificates were replaced because of such an early renewal window. */
     urgentRenewals: 'integer?',
   }),
   budget: NAMES_MAX,

@@ -9,11 +9,12 @@ const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
 const HTTP_PREFIX = challengeKey('http-01', '')
 
 /**
- * Gives the ports of a process the certificates and the responses to challenges from the records.
- * It only reads, so no name in a ClientHello can cause an order.
+ * Supplies a process's ports with certificates and challenge responses from the records. It is
+ * read-only, so the SNI in a ClientHello can never trigger an order.
  *
- * The pair for a record is made at its first handshake, and cached by the record's value in a
- * WeakMap. It is freed with the record, so the budgets of the record kinds also bound the cache.
+ * The certificate/key pair for a record is built on its first handshake and cached in a WeakMap
+ * keyed by the record's value. Entries are freed with their records, so the record limits also
+ * bound the cache.
  */
 export function serving(records: Pick<RecordStore, 'get'>) {
   const pendingAlpn = new Set<string>()
@@ -29,7 +30,8 @@ export function serving(records: Pick<RecordStore, 'get'>) {
     const value = records.get(CERTIFICATE, name)?.value
     return value !== undefined && value.notAfterMs > Date.now() ? value : undefined
   }
-  // An authority that follows a redirect to https needs a handshake, but checks no certificate.
+  // A CA that follows an http-01 redirect to HTTPS needs the TLS handshake to succeed, but does not
+  // verify the certificate.
   const standInFor = (name: string) => {
     const value = [...pendingHttp.values()].find((challenge) => challenge.name === name)
     return value && pairOf(value, () => selfSigned(name))

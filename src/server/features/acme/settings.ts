@@ -22,19 +22,19 @@ const rfc2136Section = section(
     }),
     zone: text({
       ifEmpty: 'harmless',
-      help: 'The zone that gets the records. By default the server is asked for it.',
+      help: 'The zone in which to create the records. By default it is looked up on the server.',
     }),
     keyName: text({ ifEmpty: 'harmless', help: 'Name of the TSIG key that signs the updates.' }),
     keyAlgorithm: choice(['hmac-sha256', 'hmac-sha384', 'hmac-sha512'], {
-      help: 'Algorithm of the key.',
+      help: 'Algorithm of the TSIG key.',
     }),
     ...orFile(
       'keySecret',
-      secret({ ifEmpty: 'harmless', followsFile: true, help: 'Secret of the key, in base64.' }),
+      secret({ ifEmpty: 'harmless', followsFile: true, help: 'Secret of the TSIG key, in base64.' }),
     ),
   },
   {
-    help: 'A name server that takes dynamic updates (RFC 2136), such as BIND, Knot or PowerDNS.',
+    help: 'A name server that accepts dynamic updates (RFC 2136), such as BIND, Knot or PowerDNS.',
     *check({ server, zone, keyName, keySecret }) {
       if (server === undefined) {
         if (zone !== '' || keyName !== '' || keySecret.isSet) yield 'missing server'
@@ -49,7 +49,10 @@ const rfc2136Section = section(
   },
 )
 
-/** Labels of letters, digits and hyphens. With `_acme-challenge.` it has at most 253 characters. */
+/**
+ * Matches a domain of letters, digits and hyphens that stays within 253 characters once
+ * `_acme-challenge.` is prepended.
+ */
 const DOMAIN = /^(?=.{1,237}$)([a-z\d-]{1,63}\.)+(?!\d+$)[a-z\d-]{1,63}$/
 
 function domainMistake(name: string): string | undefined {
@@ -63,24 +66,26 @@ const dnsSection = section(
     bindAddr: address({
       ifEmpty: 'harmless',
       help:
-        'Address at which the node itself answers dns-01, over UDP and TCP, such as :53. An NS ' +
-        'record must delegate _acme-challenge.<domain> to the nodes.',
+        'Listen address (UDP and TCP) of the built-in name server for dns-01, such as :53. ' +
+          'An NS record must delegate _acme-challenge.<domain> to the nodes.',
     }),
     domains: list({
       ifEmpty: 'harmless',
       reload: true,
       of: text({ ifEmpty: 'harmless', check: domainMistake, help: 'A domain.' }),
       help:
-        'With bind_addr: the domains that have this NS record; by default the domain below the ' +
-        '* of proxy.public_url. Other domains get certificates by name.',
+        'With bind_addr: the domains that are delegated to the nodes. Defaults to the base ' +
+          'domain of the wildcard in proxy.public_url. Other domains get one certificate per ' +
+          'host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
       reload: true,
       check: (name) => (name === '' ? undefined : domainMistake(name)),
       help:
-        'With bind_addr: the host that the NS records name; by default the domain below the * ' +
-        'of proxy.public_url, else the first of domains. It must not be a CNAME.',
+        'With bind_addr: the host that the NS records point to. Defaults to the base domain ' +
+          'of the wildcard in proxy.public_url, or else the first entry of domains. Must not ' +
+          'be a CNAME.',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -92,17 +97,18 @@ const dnsSection = section(
       check: (name) =>
         name === '' || DNS_NAME.test(name) ? undefined : 'target is not a DNS name',
       help:
-        'The name at which hook or rfc2136 create the TXT records, if your _acme-challenge names ' +
-        'are CNAME records that lead to it.',
+        'The name at which hook or rfc2136 creates the TXT records, if your _acme-challenge ' +
+          'names are CNAMEs that point to it.',
     }),
     delayMs: duration({
       default: '30s',
       max: '10m',
-      help: 'How long a new record takes to reach all name servers of its zone.',
+      help: 'How long to wait for a new record to propagate to all name servers of its zone.',
     }),
   },
   {
-    help: 'How Piko creates the DNS records of dns-01. A wildcard certificate needs it.',
+    help: 'How Piko creates the DNS records for dns-01 challenges. Required for wildcard ' +
+      'certificates.',
     checkFiles: ({ hook }) => unusableHook(hook),
     *check({ hook, rfc2136, target }) {
       if (target !== '' && hook === '' && rfc2136.server === undefined) {
@@ -126,14 +132,14 @@ function* unusableHook(hook: string): Generator<Diagnostic> {
 
 const externalAccountSection = section(
   {
-    keyId: text({ ifEmpty: 'harmless', help: 'Id of the key that the authority has given you.' }),
+    keyId: text({ ifEmpty: 'harmless', help: 'The key ID provided by the CA.' }),
     ...orFile(
       'hmacKey',
-      secret({ ifEmpty: 'harmless', followsFile: true, help: 'The key, in base64url.' }),
+      secret({ ifEmpty: 'harmless', followsFile: true, help: 'The HMAC key provided by the CA, in base64url.' }),
     ),
   },
   {
-    help: 'External account binding, for authorities that know their customers.',
+    help: 'External account binding (EAB), for CAs that require an existing customer account.',
     *check({ keyId, hmacKey }) {
       if (keyId === '' && hmacKey.isSet) yield 'missing key id'
       if (keyId !== '' && !hmacKey.isSet) yield 'missing hmac key'
@@ -144,60 +150,60 @@ const externalAccountSection = section(
   },
 )
 
-/** The section `acme` of a node's settings. */
+/** The `acme` section of the server configuration. */
 export const acmeSection = section(
   {
     email: text({
       ifEmpty: 'harmless',
       check: (email) =>
-        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : 'email is not one mail address',
-      help: 'Address at which the authority can reach you.',
+        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : 'email must be a single email address',
+      help: 'Contact email address for the CA.',
     }),
     directory: url({
       ifEmpty: 'harmless',
       default: 'https://acme-v02.api.letsencrypt.org/directory',
       schemes: ['https'],
-      help: "URL of the authority's directory. Using it means that you agree to its terms.",
+      help: "The CA's ACME directory URL. By using it you agree to the CA's terms of service.",
     }),
     rootCas: path({
       ifEmpty: 'harmless',
       help:
-        'PEM file with the authorities that must have signed the certificate of the directory, ' +
-        "instead of Node's own list and the system's.",
+        "PEM file with the root CAs used to verify the ACME server's certificate, instead of " +
+          'the Node.js and system trust stores.',
     }),
     externalAccount: externalAccountSection,
     challenges: list({
       ifEmpty: 'harmless',
-      of: choice(CHALLENGE_TYPES, { help: 'A type of challenge.' }),
+      of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
-        'How Piko proves that it has a name; after a failure it tries the next. By default ' +
-        'dns-01 if dns is set (last with dns.bind_addr), tls-alpn-01, and http-01 if ' +
-        'proxy.redirect_addr is set.',
+        'The challenge types used to prove control of a name; after a failure Piko tries the ' +
+          'next. Defaults to dns-01 if dns is set (tried last with dns.bind_addr), ' +
+          'tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
     }),
     dns: dnsSection,
     profile: text({
       ifEmpty: 'harmless',
       help:
-        "The kind of certificate, among those that the directory lists, such as Let's Encrypt's " +
-        'tlsserver or shortlived. By default the authority chooses.',
+        "The certificate profile, one of those listed in the directory, such as Let's " +
+          "Encrypt's tlsserver or shortlived. By default the CA chooses.",
     }),
     preferredChain: text({
       ifEmpty: 'harmless',
       help:
-        'Common name of the root that chains should lead to, such as ISRG Root X2. If the ' +
-        'authority offers no such chain, Piko takes its default.',
+        'Common name of the preferred root certificate, such as ISRG Root X2. If the CA ' +
+          'offers no chain to that root, Piko uses the default chain.',
     }),
     weeklyBudget: integer({
       default: 40,
       min: 0,
       max: 100_000,
       help:
-        'How many new names below one domain get a certificate within 7 days; further names of ' +
-        "endpoints wait. Let's Encrypt allows 50. Renewals do not count.",
+        'Maximum number of new names per domain that get a certificate within 7 days; ' +
+          "further endpoint names are deferred. Let's Encrypt allows 50. Renewals do not count.",
     }),
   },
   {
-    help: 'Automatic certificates (ACME) for the ports with tls.acme. All nodes need the same.',
+    help: 'Automatic certificates (ACME) for the ports with tls.acme. Must be the same on all nodes.',
     checkFiles: ({ rootCas }) => unusableAuthorities(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: 'missing directory' }
@@ -220,7 +226,7 @@ type Ports = Readonly<
   Record<'proxy' | 'upstream' | 'admin', { readonly tls: { readonly acme: boolean } }>
 >
 
-/** Whether a port of the node has automatic certificates. */
+/** Whether any port on the node uses automatic certificates. */
 export function usesAcme({ proxy, upstream, admin }: Ports): boolean {
   return proxy.tls.acme || upstream.tls.acme || admin.tls.acme
 }
@@ -229,7 +235,10 @@ function hasDns({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
   return bindAddr !== undefined || hook !== '' || rfc2136.server !== undefined
 }
 
-/** What the node's name server answers for; undefined without one, or without a domain. */
+/**
+ * Returns the domains delegated to the built-in name server, or undefined if the server is disabled
+ * or there is no domain.
+ */
 export function delegationOf({ acme, proxy }: NodeSettings): Delegation | undefined {
   if (acme.dns.bindAddr === undefined) return undefined
   const host = URL.canParse(proxy.publicUrl) ? hostNameOf(new URL(proxy.publicUrl).hostname) : ''
@@ -240,7 +249,7 @@ export function delegationOf({ acme, proxy }: NodeSettings): Delegation | undefi
   return { domains: [...new Set(domains)], nameServer: hostNameOf(acme.dns.nameServer) || first }
 }
 
-/** Whether the node can publish the record of dns-01 for a host name or a wildcard. */
+/** Whether the node can publish the dns-01 TXT record for a host name or wildcard. */
 export function canPublishTxt(config: NodeSettings, name: string): boolean {
   const domains = delegationOf(config)?.domains
   return domains?.includes(name.replace(/^\*\./, '')) ?? hasDns(config.acme.dns)
@@ -257,7 +266,7 @@ interface NodeSettings {
   }
 }
 
-/** Checks what automatic certificates need from the other settings of the node. */
+/** Validates the settings outside the `acme` section that automatic certificates depend on. */
 export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
   if (config.acme.dns.bindAddr !== undefined && delegationOf(config) === undefined) {
     const needs = 'acme.dns.domains, or a proxy.public_url with *'
@@ -266,11 +275,11 @@ export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnosti
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config
   if (stateDir === '' && !stateUrl.isSet) {
-    const reason = 'each start would order all certificates again'
+    const reason = 'otherwise every restart would order all certificates again'
     yield { at: 'acme', text: `tls.acme needs state_dir or state_url: ${reason}` }
   }
   if (cluster.join.length > 0 && !cluster.secret.isSet) {
-    const reason = 'nodes share certificates and challenges only with it'
+    const reason = 'nodes need it to share certificates and challenges'
     yield { at: 'acme', text: `tls.acme needs cluster.secret in a cluster: ${reason}` }
   }
 }

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { AGENT, agentKey, splitAgentKey } from './agent-record.ts'
 
-test.each(['', 'acme'])('agentKey: names an agent of the tenant "%s"', (tenantId) => {
+test.each(['', 'acme'])('agentKey: builds the key for an agent in the tenant "%s"', (tenantId) => {
   const agent = { tenantId, name: 'pump-17' }
   expect(splitAgentKey(agentKey(agent))).toEqual(agent)
 })
 
-test('AGENT: refuses an unknown state, and patterns or labels that are not text', () => {
+test('AGENT: rejects an unknown state, and patterns or labels that are not strings', () => {
   const agent = {
     publicKey: 'key',
     state: 'pending',

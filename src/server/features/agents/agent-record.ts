@@ -5,7 +5,7 @@ import { defineRecordKind } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 
 /**
- * The states of an enrolled agent. Clearing deletes the record, in any state.
+ * The states of an enrolled agent. Clearing an agent deletes its record, whatever its state.
  *
  *     enrolls ──▶ pending ──approve──▶ approved ──remove──▶ removed ──clear──▶ (no record)
  *        └──── a join key that needs no approval ──▲
@@ -15,51 +15,59 @@ const AGENT_STATES = ['pending', 'approved', 'removed'] as const
 export type AgentState = (typeof AGENT_STATES)[number]
 
 /**
- * How far each change raises the version of an AGENT record (`Replacement.step`). Two sides of a
- * partition may change the same enrollment, and their clocks must not decide the outcome. A removal
- * wins against an approval, and against a device that is re-imaged up to 28 times. Clearing wins
- * against a removal, or a late removal of the old agent would overwrite the one that has enrolled
- * under its name since.
+ * How much each kind of change increases an AGENT record's version (`Replacement.step`). Both sides
+ * of a network partition may change the same enrollment, and the conflict must not be decided by
+ * their clocks. A removal wins over an approval, and over up to 28 re-imagings of the device.
+ * Clearing wins over a removal; otherwise a late removal of the old agent would overwrite an agent
+ * that has since enrolled under the same name.
  */
 export const STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
 
-/** Why an agent waits for approval. */
+/** The reasons why an agent may be waiting for approval. */
 export const WAITING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
 
-/** What an operator is shown of an agent that waits. It has no tunnel that could tell. */
+/**
+ * The details shown to an operator for an agent awaiting approval. They are stored here because a
+ * pending agent has no tunnel to report them.
+ */
 export interface Waiting {
   readonly cause: (typeof WAITING_CAUSES)[number]
   readonly address: string
   readonly platform: string
-  /** One of its patterns that covered an endpoint of another identity when it asked. */
+  /**
+   * One of the agent's patterns that, at the time of its request, matched an endpoint served by
+   * another identity.
+   */
   readonly contested?: string | undefined
 }
 
-/** An agent that has enrolled. Read it with `agentOf`, which applies an operator's changes. */
+/** An enrolled agent. Read it with `getAgentRecord`, which applies operator changes. */
 export interface AgentRecord {
-  /** The 32 bytes of its Ed25519 key, in base64url. A re-imaged device replaces it. */
+  /**
+   * The agent's 32-byte Ed25519 public key, in base64url. Replaced when the device is re-imaged.
+   */
   readonly publicKey: string
   readonly state: AgentState
-  /** The labels of its join key. */
+  /** The labels inherited from the join key. */
   readonly labels: Readonly<Record<string, string>>
-  /** The endpoints that it may listen on: ids, or prefixes that end in `*`. */
+  /** The endpoints that the agent may listen on: IDs, or prefixes ending in `*`. */
   readonly listen: readonly string[]
-  /** The patterns that all agents of its join key may have. They count only if in `listen`. */
+  /** The patterns shared by all agents of the same join key. Only those also in `listen` apply. */
   readonly shared?: readonly string[] | undefined
-  /** Set while it is pending, except by nodes of 0.3.0. */
+  /** Set while the agent is pending. 0.3.0 nodes do not set it. */
   readonly waiting?: Waiting | undefined
   readonly joinKeyId: string
   readonly enrolledAtMs: number
   /**
-   * Set if the tenant was created at run time. If that tenant is deleted and another one gets its
-   * id, the incarnations differ, and the agent does not pass to the new tenant.
+   * Set if the tenant was created at run time. If that tenant is deleted and its ID is reused, the
+   * incarnations differ, so the new tenant does not inherit the agent.
    */
   readonly tenantIncarnation?: string | undefined
 }
 
 /** Identifies an enrolled agent. */
 export interface AgentName {
-  /** '' outside of tenants. */
+  /** '' if the agent has no tenant. */
   readonly tenantId: string
   readonly name: string
 }
@@ -83,7 +91,10 @@ const parseWaiting = shaped({
   contested: 'text?',
 })
 
-/** The records of enrolled agents, by `agentKey`. Enrollment and the list of agents follow them. */
+/**
+ * The records of enrolled agents, keyed by `agentKey`. Watched by enrollment and by the agent
+ * directory.
+ */
 export const AGENT = defineRecordKind<AgentRecord>({
   name: 'agent',
   parse: (value) => {
@@ -99,14 +110,17 @@ export const AGENT = defineRecordKind<AgentRecord>({
   tenantOf,
 })
 
-/** The labels and patterns that an operator gave to the agent that enrolled at this time. */
+/**
+ * The labels and patterns that an operator assigned to an agent. `enrolledAtMs` identifies which
+ * enrollment they apply to.
+ */
 type AgentChange = Pick<AgentRecord, 'labels' | 'listen' | 'enrolledAtMs'>
 
 const parseChange = shaped({ labels: 'object', listen: 'list', enrolledAtMs: 'integer' })
 
 /**
- * The changes of agents, by `agentKey`. They are records of their own, so that no number of them
- * can overwrite a removal that another node writes to the AGENT record at the same time.
+ * Operator changes to agents, keyed by `agentKey`. They are separate records so that no number of
+ * edits can overwrite a removal that another node concurrently writes to the AGENT record.
  */
 export const AGENT_CHANGE = defineRecordKind<AgentChange>({
   name: 'agent-change',
@@ -119,20 +133,24 @@ export const AGENT_CHANGE = defineRecordKind<AgentChange>({
   tenantOf,
 })
 
-/** A key pair that asks for a name. It becomes `agent` only if an operator approves. */
+/**
+ * A key pair that requests an agent name. Its `agent` record takes effect only if an operator
+ * approves it.
+ */
 export interface Candidate {
   readonly agent: AgentRecord
-  /** The public key of the enrolled agent whose name it asks for. */
+  /** The public key of the enrolled agent that currently has the requested name. */
   readonly replaces?: string | undefined
-  /** The id of the join key that it presented, if any. */
+  /** The ID of the join key that the candidate presented, if any. */
   readonly presented?: string | undefined
 }
 
 const parseCandidate = shaped({ agent: 'object', replaces: 'text?', presented: 'text?' })
 
 /**
- * The waiting list of re-imaged and forgotten agents, by `agentKey`. Anybody can claim to be
- * forgotten. So an entry holds no name, endpoint or use of a join key, and it expires.
+ * The waiting list of re-imaged agents and of agents that the cluster has forgotten, keyed by
+ * `agentKey`. Anyone can claim to have been forgotten, so an entry reserves no name, endpoint or
+ * join key use, and it expires.
  */
 export const CANDIDATE = defineRecordKind<Candidate>({
   name: 'agent-candidate',
@@ -143,16 +161,19 @@ export const CANDIDATE = defineRecordKind<Candidate>({
 
 type Records = Pick<RecordStore, 'get'>
 
-/** The enrolled agent with this `agentKey`, with its current labels and patterns. */
+/** Returns the enrolled agent for an `agentKey`, with its current labels and patterns. */
 export function agentOf(records: Records, key: string): AgentRecord | undefined {
   const agent = records.get(AGENT, key)?.value
   const change = records.get(AGENT_CHANGE, key)?.value
-  // A change may have outlived an earlier agent of this name.
+  // Ignore a change left over from an earlier agent with the same name.
   if (agent === undefined || change?.enrolledAtMs !== agent.enrolledAtMs) return agent
   return { ...agent, labels: change.labels, listen: change.listen }
 }
 
-/** The candidate for a name, unless the name was enrolled, removed or cleared after it asked. */
+/**
+ * Returns the candidate for a name, unless the name has been enrolled, removed or cleared since the
+ * request.
+ */
 export function candidateOf(records: Records, key: string): Candidate | undefined {
   const candidate = records.get(CANDIDATE, key)?.value
   if (candidate === undefined) return undefined
@@ -161,12 +182,15 @@ export function candidateOf(records: Records, key: string): Candidate | undefine
   return isCurrent ? candidate : undefined
 }
 
-/** The patterns that an agent has in common with the other agents of its join key. */
+/** Returns the patterns that an agent shares with the other agents of its join key. */
 export function sharedOf({ listen, shared = [] }: AgentRecord): readonly string[] {
   return shared.filter((pattern) => listen.includes(pattern))
 }
 
-/** Names a key pair to people: the first 16 bytes of the SHA-256 of its public key, in hex. */
+/**
+ * Returns a key pair's fingerprint for display: the first 16 bytes of the public key's SHA-256
+ * hash, in hex.
+ */
 export function keyFingerprint(publicKey: string): string {
   return createHash('sha256').update(publicKey, 'base64url').digest('hex').slice(0, 32)
 }
@@ -179,7 +203,10 @@ function tenantOf(key: string): string {
   return splitAgentKey(key).tenantId
 }
 
-/** The key of an agent's record: `pump-17`, or `acme/pump-17` in a tenant. No part has a slash. */
+/**
+ * Returns an agent's record key: `pump-17`, or `acme/pump-17` within a tenant. Neither part may
+ * contain a slash.
+ */
 export function agentKey({ tenantId, name }: AgentName): string {
   return tenantId === '' ? name : `${tenantId}/${name}`
 }
@@ -189,7 +216,10 @@ export function splitAgentKey(key: string): AgentName {
   return { tenantId: key.slice(0, Math.max(0, at)), name: key.slice(at + 1) }
 }
 
-/** The enrolled agent whose token gave this grant; undefined for any other kind of token. */
+/**
+ * Returns the enrolled agent whose token produced this grant, or undefined for any other kind of
+ * token.
+ */
 export function enrolledAgentOf(grant: Grant | undefined): AgentName | undefined {
   if (grant?.agentPublicKey === undefined) return undefined
   return { tenantId: grant.tenantId ?? '', name: grant.subject ?? '' }

@@ -19,7 +19,7 @@ import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 
-/** An endpoint that operators took out of service, under its route key. */
+/** An endpoint that an operator has taken out of service, keyed by route key. */
 const BLOCK = defineRecordKind({
   name: 'block',
   parse: shaped({ sinceMs: 'integer', reason: 'text?' }),
@@ -29,16 +29,16 @@ const BLOCK = defineRecordKind({
 
 const BLOCK_MAX_MS = 366 * DAY_MS
 
-const block = object('Block', 'An endpoint that no node serves for a while.', {
-  endpoint_id: text('The endpoint.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  since: time('Since when it is blocked.'),
-  until: time('When the block ends.'),
-  reason: optional(text('Why, in the words of the operator.')),
+const block = object('Block', 'A temporary block that stops all nodes from serving an endpoint.', {
+  endpoint_id: text('The endpoint ID.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  since: time('When the block started.'),
+  until: time('When the block expires.'),
+  reason: optional(text('The reason given by the operator.')),
 })
 
 const blocked = object('Blocked', 'The endpoint is blocked.', {
-  until: time('When the block ends.'),
+  until: time('When the block expires.'),
   ...WRITTEN,
 })
 
@@ -55,7 +55,7 @@ const listBlocks = operation({
   method: 'GET',
   path: '/blocks',
   scope: 'read',
-  summary: 'The blocked endpoints.',
+  summary: 'Lists the blocked endpoints.',
   response: blockList,
   respond: ({ records }: Source) => ({
     blocks: records.list(BLOCK).map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
@@ -71,14 +71,14 @@ const blockEndpoint = operation({
   method: 'POST',
   path: '/endpoints/{id}/block',
   scope: 'write',
-  summary: 'Takes an endpoint out of service for a while.',
+  summary: 'Temporarily takes an endpoint out of service.',
   description:
-    'Within 2 s all nodes close its tunnels, refuse its agents, which go on trying, and respond ' +
-    '403 to its clients. It may be an endpoint that does not exist yet.',
+    "Within 2 s, all nodes close the endpoint's tunnels, reject its agents (which keep " +
+      'retrying) and respond to its clients with 403. The endpoint does not have to exist yet.',
   ...ENDPOINT_PARAMETERS,
-  body: object('BlockRequest', 'For how long, and why.', {
-    for: optional(nonEmpty(text('For how long, at most a year; `1h` by default.'))),
-    reason: optional(mayBeEmpty(text('For other operators.', { maxLength: 1_000 }))),
+  body: object('BlockRequest', 'The duration of the block and the reason for it.', {
+    for: optional(nonEmpty(text('How long to block the endpoint, at most a year. Defaults to `1h`.'))),
+    reason: optional(mayBeEmpty(text('A note for other operators.', { maxLength: 1_000 }))),
   }),
   auditFields: ({ for: duration = '1h', reason }) => ({
     duration,
@@ -105,10 +105,10 @@ const unblockEndpoint = operation({
   method: 'DELETE',
   path: '/endpoints/{id}/block',
   scope: 'write',
-  summary: 'Serves a blocked endpoint again.',
-  description: 'Its agents are back within their next attempt to connect, at most 10 s.',
+  summary: 'Unblocks an endpoint.',
+  description: 'Its agents reconnect on their next retry, within 10 s.',
   ...ENDPOINT_PARAMETERS,
-  response: object('Unblocked', 'The endpoint is served again.', WRITTEN),
+  response: object('Unblocked', 'The endpoint is no longer blocked.', WRITTEN),
   respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant } }) => {
     const routeKey = tenants.routeKeyOf(tenant, id)
     if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)
@@ -117,7 +117,10 @@ const unblockEndpoint = operation({
   },
 })
 
-/** Operators block an endpoint on any node; each node then refuses its requests and listeners. */
+/**
+ * Lets operators block an endpoint through any node. Every node then rejects its requests and
+ * listeners.
+ */
 export const blocks = defineFeature({
   operations: [listBlocks, blockEndpoint, unblockEndpoint],
   build: ({ records, tenants, policies, endRefusedTunnels }) => ({
@@ -138,10 +141,12 @@ export const blocks = defineFeature({
 
 const BLOCKED = { status: 403, error: 'endpoint is blocked', kind: 'request' } as const
 
-/** Agents go on trying after a 503, so that they are back soon after the block ends. */
+/**
+ * Listeners get a 503 because agents retry on it, so they reconnect soon after the block expires.
+ */
 const BLOCKED_LISTENER = { ...BLOCKED, status: 503 } as const
 
-/** Refuses requests and listeners until `endMs`, in milliseconds since 1970. */
+/** Returns a filter that rejects requests and listeners until `expiresAtMs` (Unix time in ms). */
 export function blockFilter(endMs: number): RequestFilter {
   return {
     request: () => (Date.now() < endMs ? BLOCKED : undefined),

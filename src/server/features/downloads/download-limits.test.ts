@@ -25,7 +25,7 @@ function download(limits, pauseMs) {
   return { seen, ended: read() }
 }
 
-test("DownloadLimits: downloads share their process's rate, and waiting cuts none", async () => {
+test("DownloadLimits: downloads share the process's bandwidth limit, and throttling does not abort them", async () => {
   const limits = new DownloadLimits({ processCount: 2, bytesPerSecond: () => PIECE.length })
   const both = [download(limits, 0).seen, download(limits, 0).seen]
   await vi.advanceTimersByTimeAsync(399_000)
@@ -36,14 +36,14 @@ test.each([
   [1_000, { pieces: 200, isCut: false }],
   [2_000, { pieces: 59, isCut: true }],
   [BEHIND_MS + 1, { pieces: 1, isCut: true }],
-])('DownloadLimits: a client that takes %d ms for the bytes of a second', async (ms, expected) => {
+])('DownloadLimits: enforces a minimum speed (%d ms to read one second of data)', async (ms, expected) => {
   const limits = new DownloadLimits({ processCount: 1, bytesPerSecond: () => 2 ** 40 })
   const { seen, ended } = download(limits, ms)
   await ended
   expect(seen).toEqual(expected)
 })
 
-test('DownloadLimits: the addresses of one IPv6 network are one client', () => {
+test('DownloadLimits: treats the addresses in one IPv6 network as one client', () => {
   const limits = new DownloadLimits({ processCount: 4, bytesPerSecond: () => 1 })
   const { signal } = new AbortController()
   const admit = (address) => limits.admit({ address, signal, cut() {} })

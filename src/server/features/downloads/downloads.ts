@@ -20,7 +20,7 @@ const EXCESS = {
   node: { ...requestError(503, 'too many downloads'), fields: LATER },
 } as const
 
-/** Hands out the program and its install script, to everybody. */
+/** Serves the Piko binaries and the install script, without authentication. */
 class Downloads implements DownloadRoute {
   private readonly node: NodeServices
   private readonly files = new ProgramFiles()

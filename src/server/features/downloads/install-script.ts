@@ -1,16 +1,16 @@
 import type { ProgramFile } from './program-files.ts'
 
-/** What a node hands out, in the format of `sha256sum`. */
+/** Formats the checksums of the downloadable files, in `sha256sum` format. */
 export function checksumList(files: readonly Pick<ProgramFile, 'name' | 'sha256'>[]): string {
   return files.map(({ sha256, name }) => `${sha256}  ${name}\n`).join('')
 }
 
-/** The text of install.sh. Nothing in it comes from a request. */
+/** Renders install.sh. No request data is ever interpolated into it. */
 export function installScript(url: string, checksums: string): string {
   return `#!/bin/sh
-# Downloads Piko, checks its SHA-256, and gives the arguments to "piko install agent".
-# Without root it only downloads, into the current folder.
-# A shell runs nothing in these braces before it has read the last one.
+# Downloads Piko, verifies its SHA-256, and passes the arguments to "piko install agent".
+# Without root it only downloads, into the current directory.
+# The braces stop the shell from running a partially downloaded script.
 {
 set -eu
 url=${quoted(url)}
@@ -24,8 +24,9 @@ function quoted(text: string): string {
 }
 
 /**
- * POSIX sh. A download names the checksum that it expects, so behind a load balancer a node with
- * another build refuses it, and the next attempt may reach the right node.
+ * The body of the script, in POSIX sh. Each download request includes the expected checksum. Behind
+ * a load balancer, a node with a different build then rejects it, and a retry may reach the right
+ * node.
  */
 const STEPS = `
 say() { printf 'piko: %s\\n' "$*" >&2; }
@@ -33,7 +34,7 @@ fail() { say "$@"; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
 offer() { printf '%s' "$files" | grep -E "$1" | head -n 1; }
 
-# The download uses the authority and the proxy that the agent is given.
+# Download with the same CA and proxy settings that are passed to the agent.
 cas='' flag=''
 for word in "$@"; do
   case $word in --*=*) flag=\${word%%=*} word=\${word#*=} ;; esac
@@ -51,7 +52,7 @@ executable=$(offer "_\${os}_$arch(.tar.gz)?$") bundle=$(offer '.cjs$')
 node=$(node -p 'const [a, b] = process.versions.node.split(".").map(Number)
   a > 20 || (a === 20 && b >= 19) ? process.execPath : ""' 2>/dev/null </dev/null) || node=''
 user=$(id -u)
-# A service cannot use a Node in a home folder.
+# A service cannot use a Node.js installation in a home directory.
 case $user:$node in 0:/home/* | 0:/root/*) node='' ;; esac
 if [ -n "$node" ] && [ -n "$bundle" ]; then
   chosen=$bundle program=piko.cjs
@@ -82,21 +83,21 @@ if [ "$user" != 0 ]; then
   [ ! -e "$program" ] || fail "./$program exists already"
   work=$(mktemp -d ./.piko.XXXXXX)
 else
-  # The first folder that is not mounted with noexec.
+  # Use the first directory that is not mounted with noexec.
   for parent in "\${TMPDIR:-/tmp}" /var/tmp /usr/local/bin; do
     work=$(mktemp -d "$parent/.piko.XXXXXX") || continue
     echo '#!/bin/sh' >"$work/probe" && chmod 700 "$work/probe" && "$work/probe" 2>/dev/null && break
     rm -rf "$work" && work=''
   done
-  [ -n "$work" ] || fail 'set TMPDIR to a folder in which programs may run'
+  [ -n "$work" ] || fail 'set TMPDIR to a directory that is not mounted with noexec'
 fi
 
 say "downloading $name"
 pause=0
 until get "$url/piko/v1/download/$name?sha256=$sum" "$work/$name" </dev/null; do
-  # These are the codes of wget and curl for a certificate that they do not trust.
-  case $? in 5 | 60 | 77) fail 'for a private authority, add --connect.tls.root-cas FILE' ;; esac
-  [ $pause -lt 10 ] || fail 'no download. The nodes may be busy or in an upgrade: try again.'
+  # These are the wget and curl exit codes for an untrusted certificate.
+  case $? in 5 | 60 | 77) fail 'for a private CA, add --connect.tls.root-cas FILE' ;; esac
+  [ $pause -lt 10 ] || fail 'download failed. The nodes may be busy or upgrading: try again.'
   sleep $pause
   pause=$((pause + 1))
 done

@@ -7,7 +7,7 @@ import { bundleText } from '../../../build-info.ts'
 import { VERSION } from '../../../std/version.ts'
 import { CHECKSUMS, listedExecutables } from './settings.ts'
 
-/** One form of the program that a node hands out. */
+/** A build of Piko that a node offers for download. */
 export interface ProgramFile {
   readonly name: string
   readonly sha256: string
@@ -15,25 +15,28 @@ export interface ProgramFile {
   read(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 }
 
-/** The running executable, also after an upgrade has replaced its file. */
+/** The running executable. This path still works after an upgrade has replaced the file. */
 const OWN_EXECUTABLE = '/proc/self/exe'
 
-/** As large as the pieces of a file that is read. */
+/** Matches the chunk size of a file read stream. */
 const PIECE_BYTES = 65_536
 
 /**
- * The files that a node can hand out. Requests only choose from this list, so no name from a
- * request reaches the file system.
+ * The files that a node offers for download. Requests can only select from this list, so no name
+ * from a request ever reaches the file system.
  *
- *     piko_0.4.0.cjs                the bundle that runs here, also inside an executable
- *     piko_0.4.0_linux_x64.tar.gz   from the folder, with the checksum that its list has
- *     piko_0.4.0_linux_x64          the executable that runs here
+ *     piko_0.4.0.cjs                the running bundle, even if embedded in an executable
+ *     piko_0.4.0_linux_x64.tar.gz   from `downloads.dir`, with the checksum from checksums.txt
+ *     piko_0.4.0_linux_x64          the running executable
  */
 export class ProgramFiles {
   private own: Promise<ProgramFile[]> | undefined
   private listing: Promise<ProgramFile[]> | undefined
 
-  /** The folder is read anew, but requests that arrive meanwhile share that work. Never rejects. */
+  /**
+   * Lists the files. Rereads the directory each time, but concurrent calls share one read. Never
+   * rejects.
+   */
   async list(dir: string): Promise<readonly ProgramFile[]> {
     this.own ??= ownFiles()
     this.listing ??= releasedFiles(dir).finally(() => (this.listing = undefined))
@@ -66,7 +69,10 @@ async function ownExecutable(): Promise<ProgramFile[]> {
   return fileAt(OWN_EXECUTABLE, { name, sha256: hash.digest('hex') })
 }
 
-/** A folder that cannot be read has none: `downloadWarnings` tells the operator. */
+/**
+ * Lists the release files in `dir`. An unreadable directory yields none; `getDownloadWarnings`
+ * reports that to the operator.
+ */
 async function releasedFiles(dir: string): Promise<ProgramFile[]> {
   if (dir === '') return []
   const checksums = await readFile(join(dir, CHECKSUMS), 'utf8').catch(() => '')
@@ -74,7 +80,10 @@ async function releasedFiles(dir: string): Promise<ProgramFile[]> {
   return (await Promise.all(files)).flat()
 }
 
-/** None if the file is missing: operators copy only the platforms that they need. */
+/**
+ * Returns an empty list if the file is missing, since operators copy only the platforms that they
+ * need.
+ */
 async function fileAt(
   path: string,
   listed: Pick<ProgramFile, 'name' | 'sha256'>,

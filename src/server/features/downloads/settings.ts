@@ -11,24 +11,24 @@ export const downloadsSection = section(
     enabled: flag({
       reload: true,
       help:
-        'Whether the node hands out the program and /piko/v1/install.sh to everybody, over HTTPS ' +
-        'at upstream.public_url.',
+        'Whether the node serves the Piko binaries and /piko/v1/install.sh without ' +
+          'authentication, over HTTPS at upstream.public_url.',
     }),
     dir: path({
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Folder with checksums.txt and the executables that make release built for this version, ' +
-        'for machines without Node.',
+        'Directory with checksums.txt and the executables that make release built for this ' +
+          'version, for machines without Node.js.',
     }),
     maxRate: bytes({
       default: '8MiB',
       min: 65_536,
       reload: true,
-      help: 'Bytes per second that all downloads from this node share.',
+      help: 'Total bandwidth limit for downloads from this node, in bytes per second.',
     }),
   },
-  { help: 'The program, for the machines of agents.' },
+  { help: 'Downloads of Piko for the machines that run agents.' },
 )
 
 export type DownloadsConfig = ConfigOf<typeof downloadsSection>
@@ -38,7 +38,9 @@ interface DownloadSettings {
   readonly upstream: { readonly publicUrl: string }
 }
 
-/** The URL below which the node hands out the program, without a last slash; undefined if off. */
+/**
+ * Returns the base URL for downloads, without a trailing slash, or undefined if they are disabled.
+ */
 export function downloadUrlOf({ downloads, upstream }: DownloadSettings): string | undefined {
   if (!downloads.enabled || !URL.canParse(upstream.publicUrl)) return undefined
   const { protocol, hostname, origin, pathname } = new URL(upstream.publicUrl)
@@ -52,19 +54,22 @@ export function* downloadMistakes(settings: DownloadSettings): Iterable<Diagnost
   yield { at: 'downloads', text: `downloads.enabled needs ${needs}` }
 }
 
-/** The list of a release, in the format of `sha256sum`. */
+/** A release's checksum file, in `sha256sum` format. */
 export const CHECKSUMS = 'checksums.txt'
 
 const EXECUTABLE = /^([\da-f]{64}) [ *](piko_([\w.-]+)_[a-z]+_(?:x64|arm64)\.(?:tar\.gz|zip))\r?$/gm
 
-/** The executables of this version that the checksums of a release list. */
+/** Parses a checksum file and returns the executables that belong to this version. */
 export function listedExecutables(checksums: string): { name: string; sha256: string }[] {
   return [...checksums.matchAll(EXECUTABLE)].flatMap(([, sha256 = '', name = '', version]) =>
     version === VERSION ? [{ name, sha256 }] : [],
   )
 }
 
-/** Only a warning: a folder that an upgrade has left behind must not keep a node from starting. */
+/**
+ * Checks `downloads.dir`. These are only warnings, because a directory that is stale after an
+ * upgrade must not prevent the node from starting.
+ */
 export function* downloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<Diagnostic> {
   if (!enabled || dir === '') return
   let reason = `${CHECKSUMS} lists none of version ${VERSION}`
@@ -73,5 +78,5 @@ export function* downloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<D
   } catch (error) {
     reason = toError(error).message
   }
-  yield { at: 'downloads', text: `downloads.dir has no executables to hand out: ${reason}` }
+  yield { at: 'downloads', text: `downloads.dir has no executables to serve: ${reason}` }
 }

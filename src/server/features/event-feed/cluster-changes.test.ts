@@ -40,7 +40,7 @@ class World {
   }
 }
 
-test('ClusterChanges: an isolated node reports nothing, and that time does not count', () => {
+test('ClusterChanges: an isolated node reports nothing, and time spent isolated does not count toward its delay', () => {
   const world = new World([])
   world.is(SHOP, 'online')
   world.is(N2, 'up')
@@ -57,7 +57,7 @@ test('ClusterChanges: an isolated node reports nothing, and that time does not c
   expect(world.newly()).toEqual(['endpoint.offline shop'])
 })
 
-test('ClusterChanges: an endpoint is online at once, and offline when it stays away', () => {
+test('ClusterChanges: reports an endpoint online immediately, and offline only after the settle time', () => {
   const world = new World([])
   world.is(SHOP, 'online')
   expect(world.newly()).toEqual(['endpoint.online shop'])
@@ -68,7 +68,7 @@ test('ClusterChanges: an endpoint is online at once, and offline when it stays a
   expect(world.newly()).toEqual(['endpoint.offline shop'])
 })
 
-test('ClusterChanges: five flaps in ten seconds make one online and one offline', () => {
+test('ClusterChanges: five flaps in ten seconds produce one online and one offline event', () => {
   const world = new World([])
   for (let flap = 0; flap < 5; flap++) {
     world.is(SHOP, 'online')
@@ -80,7 +80,7 @@ test('ClusterChanges: five flaps in ten seconds make one online and one offline'
   expect(world.newly()).toEqual(['endpoint.online shop', 'endpoint.offline shop'])
 })
 
-test('ClusterChanges: what is there when a first node begins is no event', () => {
+test('ClusterChanges: the state that exists when the first node starts reporting produces no events', () => {
   const world = new World()
   world.is(SHOP, 'online')
   world.is(N2, 'up')
@@ -93,7 +93,7 @@ test('ClusterChanges: what is there when a first node begins is no event', () =>
   expect(world.newly()).toEqual(['node.unreachable n2', 'endpoint.offline shop'])
 })
 
-test('ClusterChanges: a node comes, is silent, answers again, drains, leaves and restarts', () => {
+test('ClusterChanges: reports a node joining, becoming unreachable, returning, draining, leaving and restarting', () => {
   const world = new World([])
   world.is(N2, 'up', 'up', 'unreachable', 'up', 'draining', 'left', 'left', 'up')
   expect(world.newly()).toEqual([
@@ -110,7 +110,7 @@ test('ClusterChanges: a node comes, is silent, answers again, drains, leaves and
   expect(world.newly()).toEqual(['node.unreachable n2', 'node.joined n2'])
 })
 
-test('ClusterChanges: a further node reports only when the first one does not', () => {
+test('ClusterChanges: a lower-ranked node reports a change only if the oldest node does not', () => {
   const world = new World([])
   world.rank = 1
   world.is(SHOP, 'online')
@@ -129,7 +129,7 @@ test('ClusterChanges: a further node reports only when the first one does not', 
   expect(world.newly()).toEqual(['endpoint.offline shop'])
 })
 
-test('ClusterChanges: two nodes that report the same change give it the same id', () => {
+test('ClusterChanges: two nodes that report the same change use the same event ID', () => {
   const known = [{ ...SHOP, type: 'endpoint.online', id: 'e1' }] as const
   const ids = [new World(known), new World(known)].map((world) => {
     world.is(SHOP, 'offline')
@@ -140,13 +140,13 @@ test('ClusterChanges: two nodes that report the same change give it the same id'
   expect(ids[1]).toEqual(ids[0])
 })
 
-test('ClusterChanges: a node that was started reports what changed while none knew', () => {
+test('ClusterChanges: a newly started node reports the changes that no node had reported', () => {
   const world = new World([{ ...SHOP, type: 'endpoint.online', id: 'e1' }])
   world.pass(10_000)
   expect(world.newly()).toEqual(['endpoint.offline shop'])
 })
 
-test('ClusterChanges: endpoints that are gone do not fill the memory', () => {
+test('ClusterChanges: memory for offline endpoints is bounded', () => {
   const world = new World([])
   for (let i = 0; i < 20_010; i++) {
     const subject = { kind: 'endpoint', name: `e${i}` } as const

@@ -1,23 +1,23 @@
 import { assert } from '../../../std/assert.ts'
 import type { EventType } from '../../events/event.ts'
 
-/** What is true of a node or an endpoint now. */
+/** The current state of a node or an endpoint. */
 export type SubjectState = 'up' | 'draining' | 'unreachable' | 'left' | 'online' | 'offline'
 
-/** A node with its id, or an endpoint with its route key. */
+/** What an event is about: a node (by ID) or an endpoint (by route key). */
 export interface Subject {
   readonly kind: 'node' | 'endpoint'
   readonly name: string
 }
 
-/** The event that was reported last of a subject. */
+/** The last event reported for a subject. */
 export interface Report extends Subject {
   readonly type: EventType
-  /** '' when this node never learned it. */
+  /** '' if this node never learned the event's ID. */
   readonly id: string
 }
 
-/** For each state: the event that reports it, by the event that was reported before. */
+/** For each state, maps the previously reported event type to the event that is now due, if any. */
 const REPORTS: Readonly<
   Record<SubjectState, (last: EventType | undefined) => EventType | undefined>
 > = {
@@ -36,42 +36,50 @@ function isGone(last: EventType | undefined, type: EventType): boolean {
   return last === undefined || last === 'node.left' || last === type
 }
 
-/** How much longer each further node waits for the report of the nodes before it. */
+/** The extra delay per rank before a node reports a change that older nodes have not reported. */
 const TAKE_OVER_MS = 5_000
 
-/** Endpoints that are offline and still remembered, so that their next event has a known id. */
+/**
+ * The maximum number of offline endpoints to remember, so that the ID of their next event can be
+ * derived.
+ */
 const OFFLINE_MAX = 20_000
 
 interface SubjectRecord extends Subject {
   state: SubjectState | undefined
-  /** When the state began to differ from the last report. */
+  /** When the state started to differ from the last report. */
   sinceMs: number
   last: Pick<Report, 'type' | 'id'> | undefined
 }
 
 export interface ClusterChangesOptions {
-  /** How long an endpoint must be without upstreams before it is reported as offline. */
+  /** How long an endpoint must have no upstreams before it is reported as offline. */
   readonly settleMs: number
   /**
-   * How many live nodes come before this one: the first one reports at once. Undefined while this
-   * node knows that its view is wrong: that time does not count.
+   * Returns the number of live nodes ranked ahead of this one; rank 0 reports immediately. Returns
+   * undefined while this node knows that its view of the cluster is wrong, which restarts the
+   * delay.
    */
   readonly rank: () => number | undefined
-  /** Whether a node was met whose reports are not known yet: its endpoints may be no news. */
+  /**
+   * Whether there is a peer whose reports have not been synced yet, so that its endpoints may
+   * already have been reported.
+   */
   readonly isBehind?: () => boolean
-  /** Reports an event. `last` is the report before, if any. Returns the id of the event. */
+  /** Emits an event and returns its ID. `last` is the ID of the previous report, if any. */
   readonly report: (change: Subject & { type: EventType; last: string }) => string
 }
 
 /**
- * Decides which changes of nodes and endpoints are events, and when this node reports them. Each
- * node sees the same changes, and one of them reports each:
+ * Decides which node and endpoint changes become events, and when this node emits them. All nodes
+ * see the same changes, but only one reports each:
  *
- *     state ≠ last report ──holds──▶ the first node reports it, and tells the others
- *            │                       without such a report the next node does, 5 s later
- *            └── back again ──▶ no event
+ *     state ≠ last report ──persists──▶ the oldest node reports it and notifies its peers
+ *            │                          if no report arrives, the next node does so 5 s later
+ *            └── reverts ──▶ no event
  *
- * States are compared, not counted. So a node that missed a change cannot hide a later one.
+ * The comparison is level-triggered rather than edge-triggered, so a node that missed one change
+ * cannot suppress a later one.
  */
 export class ClusterChanges {
   private readonly options: ClusterChangesOptions
@@ -79,14 +87,14 @@ export class ClusterChanges {
   /** Subjects whose state differs from their last report. */
   private readonly pending = new Set<SubjectRecord>()
   private readonly offline = new Set<SubjectRecord>()
-  /** Whether `begin` was called. */
+  /** Whether `begin` has been called. */
   hasBegun = false
 
   constructor(options: ClusterChangesOptions) {
     this.options = options
   }
 
-  /** What was reported last of each subject. */
+  /** Yields the last report for each subject. */
   *reports(): Generator<Report> {
     for (const { kind, name, last } of this.subjects.values()) {
       if (last !== undefined) yield { kind, name, ...last }
@@ -94,11 +102,11 @@ export class ClusterChanges {
   }
 
   /**
-   * Begins to report. `known` are the reports of the nodes that were there before; without them
-   * everything that is there already counts as reported.
+   * Starts reporting. `knownReports` are the reports of the nodes that were already running. If it
+   * is undefined, the current state of every subject counts as already reported.
    */
   begin(known: Iterable<Report> | undefined, nowMs: number): void {
-    assert(!this.hasBegun, 'reports begin once')
+    assert(!this.hasBegun, 'begin is called only once')
     this.learn(known ?? [], nowMs)
     this.hasBegun = true
     for (const record of this.subjects.values()) {
@@ -108,23 +116,26 @@ export class ClusterChanges {
     }
   }
 
-  /** Takes over reports that this node has missed, also in place of those with `staleIds`. */
+  /**
+   * Merges reports that this node has missed. They also replace existing reports whose IDs are in
+   * `staleIds`.
+   */
   learn(known: Iterable<Report>, nowMs: number, staleIds?: ReadonlySet<string>): void {
     for (const report of known) {
-      // What came from the other nodes meanwhile is newer.
+      // A report received from a peer in the meantime is newer, so keep it.
       const last = this.subjects.get(keyOf(report))?.last
       if (last === undefined || staleIds?.has(last.id) === true) this.heard(report, nowMs)
     }
   }
 
-  /** A subject has this state now, whether it changed or not. */
+  /** Records a subject's current state, whether or not it has changed. */
   changed(subject: Subject, state: SubjectState, nowMs: number): void {
     const record = this.recordOf(subject)
     record.state = state
     this.review(record, nowMs)
   }
 
-  /** Another node reported an event. */
+  /** Records an event reported by another node. */
   heard({ type, id, ...subject }: Report, nowMs: number): void {
     const record = this.recordOf(subject)
     record.last = { type, id }
@@ -132,10 +143,10 @@ export class ClusterChanges {
     this.review(record, nowMs)
   }
 
-  /** The cluster forgot a node that was gone for long. */
+  /** Called when the cluster forgets a node that has been gone for a long time. */
   forgotten(subject: Subject): void {
     const record = this.subjects.get(keyOf(subject))
-    // Another state belongs to a newer process with this id.
+    // Any other state belongs to a newer process with the same node ID.
     if (record?.state === 'left' || record?.state === 'unreachable') this.drop(record)
   }
 
@@ -171,7 +182,7 @@ export class ClusterChanges {
     if (rank === undefined) return void (record.sinceMs = nowMs)
     const { settleMs, report } = this.options
     const type = nextReport(record)
-    assert(type !== undefined, 'a pending subject has something to report')
+    assert(type !== undefined, 'a pending subject has an event to report')
     const patienceMs = type === 'endpoint.offline' ? settleMs : 0
     if (nowMs - record.sinceMs < patienceMs + rank * TAKE_OVER_MS) return
     if (type === 'endpoint.online' && this.options.isBehind?.() === true) return
@@ -180,7 +191,7 @@ export class ClusterChanges {
     this.review(record, nowMs)
   }
 
-  /** Endpoints come and go without end; the memory for those that are gone has a bound. */
+  /** Caps the number of remembered offline endpoints, which would otherwise grow without bound. */
   private boundOffline(record: SubjectRecord): void {
     if (record.state !== 'offline') return void this.offline.delete(record)
     this.offline.add(record)

@@ -40,22 +40,22 @@ const REPORTS = Array.from({ length: 12_000 }, (_, i): Report => {
   return { kind: 'endpoint', name: `e${i}`, type: 'endpoint.online', id: `${i}` }
 })
 
-test('knownReports: a node that starts learns what the others have reported', async () => {
+test('fetchPeerReports: a starting node gets the reports of its running peers', async () => {
   expect(await new World({ n2: undefined, n3: REPORTS }).learns()).toEqual(REPORTS)
 })
 
-test('knownReports: to the only node, everything is news', async () => {
+test('fetchPeerReports: a single node treats everything as unreported', async () => {
   expect(await new World({}).learns()).toEqual([])
 })
 
-test('knownReports: when all nodes start, everything is news to the oldest', async () => {
+test('fetchPeerReports: when all nodes are starting, the oldest treats everything as unreported', async () => {
   const world = new World({ n2: undefined, n3: undefined })
   expect(await world.learns()).toBeUndefined()
   world.isOldest = true
   expect(await world.learns()).toEqual([])
 })
 
-test('knownReports: among older builds, what is there is no news', async () => {
+test('fetchPeerReports: with only older peers, the existing state counts as already reported', async () => {
   const world = new World({ n2: 'old' })
   world.isOldest = true
   expect(await world.learns()).toBeUndefined()

@@ -9,7 +9,7 @@ import type { NewEvent, PikoEvent } from '../../events/event.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
 import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
 
-/** How often changes are looked at that are not events yet. */
+/** How often to check pending changes that have not become events yet. */
 const TICK_MS = 500
 
 export interface ClusterEventsOptions {
@@ -18,20 +18,22 @@ export interface ClusterEventsOptions {
   readonly calls: Calls
   readonly order: NodeOrder
   readonly isIsolated: () => boolean
-  /** Whether there is a peer that `catchUp` has not read yet. */
+  /** Whether there is a peer whose reports `catchUp` has not read yet. */
   readonly isBehind: () => boolean
-  /** How long an endpoint must be without upstreams before it is reported as offline. */
+  /** How long an endpoint must have no upstreams before it is reported as offline. */
   readonly settleMs: number
 }
 
-/** Reports the nodes and endpoints that come and go, from the routing table to the event bus. */
+/** Watches the routing table and emits events on the bus as nodes and endpoints come and go. */
 export class ClusterEvents implements ClusterTableWatcher {
   readonly handler = listHandler(REPORTS_CALL, () =>
     this.changes.hasBegun ? this.changes.reports() : undefined,
   )
   private readonly options: ClusterEventsOptions
   private readonly changes: ClusterChanges
-  /** Ids of reports from the disk: a node that has kept running knows better. */
+  /**
+   * The IDs of the reports loaded from disk. Reports from a node that kept running override them.
+   */
   private savedIds: ReadonlySet<string> = new Set()
   private readonly timer: NodeJS.Timeout
 
@@ -55,7 +57,10 @@ export class ClusterEvents implements ClusterTableWatcher {
     })
   }
 
-  /** Begins to report when this node knows what the others have reported, or else from `saved`. */
+  /**
+   * Starts reporting once this node has fetched its peers' reports. Falls back to `saved` if the
+   * peers have none.
+   */
   async begin(saved: readonly Report[]): Promise<void> {
     const { table, order, calls } = this.options
     const reports = await knownReports({
@@ -69,14 +74,14 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.changes.begin(isFirst ? saved : reports, performance.now())
   }
 
-  /** Reads what a node has reported that this one did not know when it began. */
+  /** Fetches a peer's endpoint reports that this node did not have when it started. */
   async catchUp(nodeId: string): Promise<void> {
     const reports = (await readList(this.options.calls, nodeId, REPORTS_CALL)) ?? []
     const ofEndpoints = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
     this.changes.learn(ofEndpoints, performance.now(), this.savedIds)
   }
 
-  /** The reports of the endpoints that are online; undefined before `begin`. */
+  /** Returns the reports of the online endpoints, or undefined before `begin`. */
   online(): Report[] | undefined {
     if (!this.changes.hasBegun) return undefined
     return [...this.changes.reports()].filter(({ type }) => type === 'endpoint.online')
@@ -104,7 +109,7 @@ export class ClusterEvents implements ClusterTableWatcher {
   }
 }
 
-/** Undefined before the node has opened its ports. */
+/** Returns a node's state, or undefined if it has not opened its ports yet. */
 function stateOf(node: ClusterNode): SubjectState | undefined {
   const { isLeaving, proxyAddress } = node
   const status = reportedStatus(node)
@@ -119,7 +124,10 @@ function subjectOf({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantI
   return { subject: endpointId, tenantId }
 }
 
-/** The inverse of `subjectOf`; undefined for events that are no reports of the cluster. */
+/**
+ * The inverse of `toEventSubject`. Returns undefined for events that are not node or endpoint
+ * reports.
+ */
 function reportOf({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
   if (type === 'node.uninformed') return undefined
   if (type.startsWith('node.')) return { kind: 'node', name: subject, type, id }
@@ -127,31 +135,33 @@ function reportOf({ type, id, subject, tenantId }: PikoEvent): Report | undefine
   return { kind: 'endpoint', name: routeKeyOf(tenantId, subject), type, id }
 }
 
-/** Asks for the last report of each subject. A node that starts has no such list. */
+/**
+ * RPC that fetches the last report for each subject. A node that is still starting returns no list.
+ */
 export const REPORTS_CALL = defineListCall('event-reports')
 
 const RETRY_MS = 500
 
-/** How long a node that starts asks the others, before it goes on without them. */
+/** How long a starting node keeps asking its peers before it proceeds without their reports. */
 const PATIENCE_MS = 10_000
 
 interface KnownReportsOptions {
   readonly calls: Calls
-  /** Ids of the other live nodes that take calls, the oldest first. */
+  /** Returns the IDs of the live peers that accept RPCs, oldest first. */
   readonly peers: () => readonly string[]
-  /** Whether any other node is live. */
+  /** Whether any other node is alive. */
   readonly hasOthers: () => boolean
   /** Whether this node is the oldest. */
   readonly isOldest: () => boolean
 }
 
 /**
- * What the other nodes have reported, for a node that starts. Without it, the node would report
- * every endpoint again:
+ * Fetches the peers' reports for a starting node, which would otherwise report every endpoint
+ * again:
  *
- *     no other node, or all of them start and this one is the oldest    nothing: all is news
- *     a node that runs                                                  what it knows
- *     only older builds, or none responds                               undefined: nothing is news
+ *     no peers, or all are starting and this node is the oldest    []: report everything
+ *     a running peer responds                                      that peer's reports
+ *     only older releases, or no peer responds                     undefined: report only changes
  */
 export async function knownReports(
   options: KnownReportsOptions,

@@ -12,14 +12,14 @@ import { EVENT_OPERATIONS } from './event-operations.ts'
 import { EventSharing } from './event-sharing.ts'
 import { EventView } from './event-view.ts'
 
-/** How often the node looks for peers that it has not caught up with. */
+/** How often the node checks for peers that it has not synced with. */
 const TICK_MS = 500
 
 /**
- * Gives every node the events of the whole cluster, for readers of the API.
+ * Makes the events of the whole cluster available through every node's admin API.
  *
- *     sources ─▶ bus ─┬─▶ log                the last events
- *                ▲    └─▶ other nodes        and theirs come back the same way
+ *     sources ─▶ bus ─┬─▶ log                keeps the most recent events
+ *                ▲    └─▶ peers              their events arrive on the bus in turn
  *                └────────────┘
  */
 export const eventFeed = definePrimaryFeature({
@@ -72,13 +72,16 @@ export const eventFeed = definePrimaryFeature({
 
 const parseSaved = shaped({ name: 'text', id: 'text' })
 
-/** The endpoints that were reported as online, in `state_dir`: a restart does not repeat that. */
+/**
+ * Persists in `state_dir` which endpoints have been reported as online, so that a restart does not
+ * report them again.
+ */
 class SavedReports {
-  /** What the file had at the start. */
+  /** The file's contents at startup. */
   loaded: readonly Report[] = []
   readonly state: SavedState
 
-  /** `online` is undefined while the node does not report yet. */
+  /** `online` returns undefined until the node has started reporting. */
   constructor(
     { config, events, logger }: Pick<NodeServices, 'config' | 'events' | 'logger'>,
     online: () => readonly Report[] | undefined,

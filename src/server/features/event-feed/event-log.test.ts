@@ -8,7 +8,7 @@ function event(id: string, timeMs = 0): PikoEvent {
 
 const idsOf = (events: readonly PikoEvent[]) => events.map(({ id }) => id).join('')
 
-test('EventLog: a reader continues after the last event that it got', () => {
+test('EventLog: a reader resumes after the last event that it received', () => {
   const log = new EventLog('l1', 3)
   const events = ['a', 'b', 'c', 'd'].map((id) => event(id))
   for (const added of events) log.add(added)
@@ -25,7 +25,7 @@ test('EventLog: a reader continues after the last event that it got', () => {
   expect(['a', 'b'].map((id) => log.has(id))).toEqual([false, true])
 })
 
-test('EventLog: a reader that comes from another node misses nothing', () => {
+test('EventLog: a reader that fails over from another node misses no events', () => {
   const [first, second] = [new EventLog('l1'), new EventLog('l2')]
   const [old, a, b] = [event('o', 1_000), event('a', 20_000), event('b', 20_001)]
   for (const added of [old, a, b]) first.add(added)
@@ -35,7 +35,7 @@ test('EventLog: a reader that comes from another node misses nothing', () => {
   expect(idsOf(first.after(first.positionOf(b)))).toBe('')
 })
 
-test('EventLog: after the end of an empty log everything is new', () => {
+test('EventLog: resuming from the end of an empty log returns all later events', () => {
   const log = new EventLog('l1')
   const { end } = log
   log.add(event('a'))
@@ -43,7 +43,7 @@ test('EventLog: after the end of an empty log everything is new', () => {
   expect(idsOf(log.after(log.end))).toBe('')
 })
 
-test('EventLog: events from before the start come first', () => {
+test('EventLog: missed events from before startup are ordered first', () => {
   const log = new EventLog('l1', 3)
   log.add(event('c'))
   log.add(event('d'))

@@ -2,20 +2,25 @@ import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { PikoEvent } from '../../events/event.ts'
 import { interleave } from '../../events/interleave.ts'
 
-/** How many events a node remembers: those of a restart in which 2,000 tunnels come back. */
+/**
+ * The number of events that a node retains. Enough for a restart in which 2,000 tunnels reconnect.
+ */
 export const EVENTS_MAX = 5_000
 
-/** Nodes hear events of the same moment in different orders; no further apart than this. */
+/** Nodes may receive concurrent events in different orders, but no further apart than this. */
 const OVERLAP_MS = 10_000
 
 /**
- * The last events of the whole cluster, as this node heard them. Readers that connect again
- * continue at the position of the last event that they got.
+ * The most recent events of the whole cluster, in the order in which this node received them. A
+ * reconnecting reader resumes from the position of the last event that it received.
  */
 export class EventLog {
-  /** Distinguishes the order of this log from that of other nodes and earlier processes. */
+  /**
+   * Identifies this log in positions, since other nodes and earlier processes have a different
+   * event order.
+   */
   private readonly name: string
-  /** By id, oldest first. */
+  /** Keyed by event ID, oldest first. */
   private readonly events: BoundedMap<string, PikoEvent>
 
   constructor(name: string, eventsMax = EVENTS_MAX) {
@@ -31,7 +36,7 @@ export class EventLog {
     this.events.set(event.id, event)
   }
 
-  /** Adds what this node has missed, at its place in time. */
+  /** Inserts events that this node has missed, in timestamp order. */
   addMissed(events: readonly PikoEvent[]): void {
     const missed = events.filter(({ id }) => !this.has(id))
     const all = interleave(this.all(), missed, ({ timeMs }) => timeMs)
@@ -39,7 +44,7 @@ export class EventLog {
     for (const event of all) this.events.set(event.id, event)
   }
 
-  /** Oldest first. */
+  /** Returns all events, oldest first. */
   all(): readonly PikoEvent[] {
     return [...this.events.values()]
   }
@@ -48,15 +53,15 @@ export class EventLog {
     return `${id}.${this.name}`
   }
 
-  /** The position after which everything is new. */
+  /** The position of the newest event. */
   get end(): string {
     return this.positionOf(this.all().at(-1) ?? { id: '' })
   }
 
   /**
-   * The events after a position, oldest first. After a position in the log of another node, or an
-   * id alone, a few may come that the reader knows, so that none is missing. All events come if
-   * that one is no longer remembered.
+   * Returns the events after a position, oldest first. If the position is from another node's log
+   * or is a bare event ID, the result may repeat a few events so that none is missed. If the
+   * position's event has been evicted, returns all events.
    */
   after(position: string): readonly PikoEvent[] {
     const [id, name] = position.split('.')

@@ -17,13 +17,13 @@ import {
 const TYPES = Object.keys(EVENT_TYPES) as EventType[]
 
 const event = object('Event', 'A change in the cluster.', {
-  id: text('The id of the event. The same event has it on every node, and in webhooks.'),
+  id: text('The event ID. It is the same on every node and in webhooks.'),
   type: word('What happened.', TYPES),
-  timestamp: time('When it was reported.'),
-  subject: text('What changed: the id of a node or an endpoint, a port, a limit, a token.'),
-  tenant_id: text('The tenant of the endpoint; empty outside of tenants.'),
-  node_id: text('The node that reported it.'),
-  data: table('Further facts; they depend on the type.', { json: {} }),
+  timestamp: time('When the event was reported.'),
+  subject: text('What changed: a node ID, an endpoint ID, a port, a limit or a token.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  node_id: text('The node that reported the event.'),
+  data: table('Additional details, which depend on the event type.', { json: {} }),
 })
 
 const filter = {
@@ -39,24 +39,26 @@ const filter = {
   subject: optional(mayBeEmpty(text('Only events of this node, endpoint, port, limit or token.'))),
 }
 
-/** Which events are asked for. */
+/** The filters of an event query. */
 export interface EventSearch {
   readonly types?: readonly string[] | undefined
   readonly tenant?: string | undefined
   readonly subject?: string | undefined
 }
 
-/** Where a stream of events begins. */
+/** Where an event stream starts. */
 export interface EventStart {
-  /** How many past events come first. */
+  /** The number of past events to send first. */
   readonly last: number
-  /** The position of the last event that the client got; then the events after it come first. */
+  /**
+   * The position of the last event that the client received. If set, the stream resumes after it.
+   */
   readonly after: string | undefined
 }
 
 export interface EventFeedSource {
   readonly view: {
-    /** The last events that match, oldest first. */
+    /** Returns the most recent matching events, oldest first. */
     recent(search: EventSearch, limit: number): readonly EventDocument[]
     /** Sends events until the stream closes. */
     follow(
@@ -74,15 +76,15 @@ const followEvents = eventOperation({
   method: 'GET',
   path: '/events',
   scope: 'read',
-  summary: 'The events of the cluster as they happen.',
+  summary: "Streams the cluster's events as they happen.",
   description:
-    'A client that sends `Last-Event-ID`, as browsers do when they connect again, first gets the ' +
-    'events after that one. From another node it may get some of the last seconds twice; they ' +
-    'have the same `id`. A comment comes every 15 s. A client that reads too slowly gets the ' +
-    'event `slow` and is disconnected.',
+    'A client that sends `Last-Event-ID`, as browsers do on reconnect, first receives the ' +
+      'events after that ID. If it reconnects to a different node, events from the last few ' +
+      'seconds may be repeated with the same `id`. A keep-alive comment is sent every 15 s. A ' +
+      'client that reads too slowly receives a `slow` event and is disconnected.',
   query: {
     ...filter,
-    last: integer('How many past events come first, without `Last-Event-ID`.', {
+    last: integer('The number of past events to send first, unless `Last-Event-ID` is set.', {
       minimum: 0,
       maximum: EVENTS_MAX,
       default: 0,
@@ -100,13 +102,13 @@ const listEvents = operation({
   method: 'GET',
   path: '/events/recent',
   scope: 'read',
-  summary: 'The last events of the cluster.',
-  description: 'A node remembers 5,000 events since its start.',
+  summary: "Lists the cluster's most recent events.",
+  description: 'Each node keeps the last 5,000 events since it started.',
   query: {
     ...filter,
-    limit: integer('How many events at most.', { minimum: 1, maximum: EVENTS_MAX, default: 100 }),
+    limit: integer('The maximum number of events to return.', { minimum: 1, maximum: EVENTS_MAX, default: 100 }),
   },
-  response: object('Events', 'Events, the oldest first.', { events: list('The events.', event) }),
+  response: object('Events', 'A list of events, oldest first.', { events: list('The events.', event) }),
   respond: ({ view }: EventFeedSource, { query: { limit, ...search } }) => ({
     events: view.recent(search, limit),
   }),

@@ -26,7 +26,7 @@ function twoNodes() {
   return { first: nodes[0]!, second: nodes[1]! }
 }
 
-test('EventSharing: events from before the start are sent at the start', () => {
+test('EventSharing: events emitted before start() are broadcast on start()', () => {
   const { first, second } = twoNodes()
   first.bus.emit({ type: 'certificate.expiring', subject: 'proxy' })
   expect(second.heard).toEqual([])
@@ -34,7 +34,7 @@ test('EventSharing: events from before the start are sent at the start', () => {
   expect(second.heard).toEqual(['n1: certificate.expiring proxy'])
 })
 
-test('EventSharing: each node hears the events of all, once', () => {
+test('EventSharing: every node receives each event exactly once', () => {
   const { first, second } = twoNodes()
   for (const { sharing } of [first, second]) sharing.start()
   const { id } = first.bus.emit({ type: 'node.left', subject: 'n3' })
@@ -46,7 +46,7 @@ test('EventSharing: each node hears the events of all, once', () => {
   expect(first.heard.length).toBe(2)
 })
 
-test('EventSharing: what is no event, or one of a later build, is ignored', async () => {
+test('EventSharing: ignores malformed events and events from a newer release', async () => {
   const { first } = twoNodes()
   const receive = (messages: unknown[]) =>
     first.sharing.shared.handlers[0]?.run(messages, { nodeId: 'n2' })
@@ -65,7 +65,7 @@ test('EventSharing: what is no event, or one of a later build, is ignored', asyn
   expect(first.heard.length).toBe(2)
 })
 
-test('EventSharing: a node that starts learns what the others have heard', async () => {
+test('EventSharing: a starting node syncs the events that its peers already have', async () => {
   const { first, second } = twoNodes()
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
   await second.sharing.shared.tick()
@@ -73,7 +73,7 @@ test('EventSharing: a node that starts learns what the others have heard', async
   expect(second.heard).toEqual([])
 })
 
-test('EventSharing: an event that was caught up on is still heard when it arrives', async () => {
+test('EventSharing: an event that was already synced is still delivered when its broadcast arrives', async () => {
   const { first, second } = twoNodes()
   first.bus.emit({ type: 'node.left', subject: 'n3' })
   await second.sharing.shared.tick()

@@ -8,13 +8,19 @@ interface EventSharingOptions extends PeerListsParts, Pick<PeerListsOptions, 'me
   readonly log: EventLog
 }
 
-/** Shares the events of this node with all others, so that each node shows those of the cluster. */
+/**
+ * Broadcasts this node's events to all peers, so that every node has the events of the whole
+ * cluster.
+ */
 export class EventSharing {
   readonly shared: PeerLists<PikoEvent>
   private readonly log: EventLog
-  /** Ids that only the log has, from catching up. The bus gets them if their node still sends. */
+  /**
+   * The IDs of events that were added to the log by a sync but never delivered on the bus. They are
+   * delivered if the broadcast from their node still arrives.
+   */
   private readonly unheard = new Set<string>()
-  /** Events of this node from before `start`; undefined after it. */
+  /** Buffers local events until `start` is called. Undefined afterwards. */
   private early: PikoEvent[] | undefined = []
 
   constructor({ bus, log, ...options }: EventSharingOptions) {
@@ -22,7 +28,7 @@ export class EventSharing {
     const received = (message: unknown) => {
       const event = parseEvent(message)
       if (event === undefined) return
-      // Two nodes that report the same change give it the same id.
+      // Deduplicate by ID: two nodes that report the same change use the same ID.
       if (this.unheard.delete(event.id) || !log.has(event.id)) bus.deliver(event)
     }
     this.shared = new PeerLists({
@@ -39,7 +45,7 @@ export class EventSharing {
     })
   }
 
-  /** Begins to send, once this node knows the others. */
+  /** Starts broadcasting. Call it once this node knows its peers. */
   start(): void {
     for (const event of this.early ?? []) this.shared.news.send(event)
     this.early = undefined

@@ -20,7 +20,7 @@ async function connection(): Promise<[ServerResponse, IncomingMessage]> {
   return [response, client]
 }
 
-test('EventView: a client that reads late gets all events in order, each once', async () => {
+test('EventView: a slow client receives all events in order, exactly once', async () => {
   const bus = new EventBus('n1')
   const log = new EventLog('l1')
   bus.subscribe((event) => log.add(event))
@@ -44,7 +44,7 @@ test('EventView: a client that reads late gets all events in order, each once', 
   response.destroy()
 })
 
-test('EventView: a client without a single event yet goes on where it connected', async () => {
+test('EventView: a client that has received no events resumes from where it first connected', async () => {
   const bus = new EventBus('n1')
   const log = new EventLog('l1')
   const view = new EventView(bus, log)

@@ -5,7 +5,7 @@ import { isWanted } from '../../events/event-filter.ts'
 import type { EventLog } from './event-log.ts'
 import { documentOf, type EventDocument, type PikoEvent } from '../../events/event.ts'
 
-/** Shows the events of the cluster: those that this node remembers, and new ones. */
+/** Serves the cluster's events to the admin API, both retained and live. */
 export class EventView {
   private readonly bus: EventBus
   private readonly log: EventLog
@@ -20,7 +20,7 @@ export class EventView {
     return events.slice(Math.max(0, events.length - limit)).map(documentOf)
   }
 
-  /** Sends past events as fast as the client reads them, then new ones, until the stream closes. */
+  /** Streams past events with backpressure, then live events, until the stream closes. */
   async follow(
     search: EventSearch,
     start: EventStart,

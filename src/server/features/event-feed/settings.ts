@@ -7,9 +7,9 @@ export const eventsSection = section(
       default: '10s',
       max: '1h',
       help:
-        'How long an endpoint must be without agents before it is reported as offline. Agents ' +
-        'that reconnect within the time cause no event.',
+        'How long an endpoint must have no agents before it is reported as offline. Agents ' +
+          'that reconnect within this time cause no event.',
     }),
   },
-  { help: 'What the API, `piko status events` and webhooks report.' },
+  { help: 'The events reported by the API, `piko status events` and webhooks.' },
 )

@@ -13,15 +13,21 @@ import { forwardedCaller, withoutNamed, withoutReserved } from '../../access/cal
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { ForwardClient, type ForwardResponse } from './forward-client.ts'
 
-/** For each server, so that one that hangs does not close the endpoints of others. */
+/**
+ * The concurrency limit per auth server, so that one hung server does not take down endpoints that
+ * use another.
+ */
 const IN_FLIGHT_MAX = 512
 
-/** `forward`: asks the server at a rule's `forward_url` about each request. */
+/**
+ * The `forward` access method: delegates the decision on each request to the server at the rule's
+ * `forward_url`.
+ */
 class ForwardAuth implements AccessMethod {
   readonly name = 'forward'
   private readonly node: NodeServices
   private readonly client: ForwardClient
-  /** By URL; none is unused. */
+  /** In-flight requests by auth server URL. Idle entries are removed. */
   private readonly inFlight = new Map<string, FairShares>()
 
   constructor(node: NodeServices, client: ForwardClient) {
@@ -53,12 +59,15 @@ class ForwardAuth implements AccessMethod {
     }
   }
 
-  /** The server decides about every request, so this is for a revoked caller. */
+  /** The auth server decides on every request, so this is only reached for a revoked caller. */
   challenge(): LocalReply {
     return requestError(403, DENIALS['revoked-token'].error)
   }
 
-  /** Never the client's word: a host that the server lets pass can lead to any endpoint. */
+  /**
+   * Returns the endpoint's own host. The client's Host header is never trusted, because a host that
+   * the auth server allows could be used to reach any endpoint.
+   */
   private hostOf({ request: { host, endpointId = '' }, routeKey, mount }: AccessRequest): string {
     const { publicOrigins } = this.node
     const origin = publicOrigins.of(host, routeKey, mount) ?? publicOrigins.usualOf(routeKey)
@@ -77,13 +86,16 @@ export const forwardAuth = defineFeature({
   },
 })
 
-/** Fields about a body, and those by which a client could pose as Piko. */
+/**
+ * Headers not sent to the auth server: those about the body, and those with which a client could
+ * impersonate Piko.
+ */
 const NOT_ASKED = /^(content-length|expect|accept-encoding|x.original.*)$/i
 
 /**
- * The fields of the question about a request: the client's, and the request in those of Traefik
- * (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's own, since the server
- * chooses its policy by it.
+ * Builds the headers of the auth subrequest: the client's headers, plus the request details in the
+ * conventions of Traefik (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's
+ * own host, since the auth server selects its policy by it.
  */
 function questionFields(
   asked: AccessRequest,
@@ -95,7 +107,8 @@ function questionFields(
   const scheme = isSecure ? 'https' : 'http'
   const isAsked = (name: string): boolean =>
     ['ordinary', 'authorization'].includes(fieldKind(name)) && !NOT_ASKED.test(name)
-  // A server that repeats the fields of the question would vouch for the client's word.
+  // Strip identity headers, or an auth server that echoes request headers would vouch for values
+  // forged by the client.
   const fields = withoutReserved(request.fields, [rule])
   return {
     ...byName(withoutHopByHop(fields), isAsked),
@@ -103,7 +116,7 @@ function questionFields(
     'x-forwarded-proto': [scheme],
     'x-forwarded-host': [host],
     'x-forwarded-uri': [target],
-    // The server may have rules for networks, too. Without the field it would see this node.
+    // The auth server may have CIDR rules too. Without this header it would see this node's IP.
     'x-forwarded-for': [isDoubtful ? '0.0.0.0' : clientAddress],
     'x-original-method': [method],
     'x-original-uri': [target],
@@ -113,7 +126,10 @@ function questionFields(
   }
 }
 
-/** The client gets a redirect or a refusal as it is. Undefined: the server failed. */
+/**
+ * Passes a redirect or denial through to the client unchanged. Returns undefined for any other
+ * status, which counts as an auth server failure.
+ */
 function refusalOf({ status, fields, body }: ForwardResponse): Verdict {
   if (![301, 302, 303, 307, 308, 401, 403, 429].includes(status)) return undefined
   const passed = byName(withoutHopByHop(fields), (name) => !/^(content-length|date)$/i.test(name))
@@ -128,7 +144,7 @@ function proofOf(fields: Readonly<Fields>, { request }: AccessRequest, rule: Acc
     )
     return value === '' ? [] : [name, value]
   })
-  // oauth2-proxy renews its session by a cookie, which no shared cache may keep.
+  // oauth2-proxy refreshes its session with a cookie, which shared caches must not store.
   const cookies = fieldValues(fields, 'set-cookie').flatMap((cookie) => ['Set-Cookie', cookie])
   return {
     way: 'forward',

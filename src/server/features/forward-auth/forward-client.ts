@@ -11,25 +11,25 @@ import { describeError, errorCode, toError } from '../../../std/errors.ts'
 
 const TIMEOUT_MS = 5_000
 const IDLE_MAX = 32
-/** A page for signing in. */
+/** The response body limit. Large enough for a sign-in page. */
 const BODY_BYTES_MAX = 256 * 1024
 
 const PLACE = 'proxy: forward: tls'
 
-/** What a forward server responded. */
+/** A response from a forward auth server. */
 export interface ForwardResponse {
   readonly status: number
   readonly fields: Readonly<Fields>
   readonly body: Uint8Array
 }
 
-/** Kept connections, and the TLS that all of them were made with. */
+/** A pool of keep-alive connections, and the TLS settings that they were all opened with. */
 interface Pool {
   readonly tls: ClientTls | undefined
   readonly connections: Agent
 }
 
-/** The HTTP client that asks forward servers, over kept connections. */
+/** The HTTP client for forward auth servers, with keep-alive connection pooling. */
 export class ForwardClient {
   private readonly headBytesMax: number
   private readonly logger: Logger
@@ -37,10 +37,10 @@ export class ForwardClient {
   private readonly plain = poolOf(undefined)
   private secure = poolOf(undefined)
   private settings: ClientTlsSettings
-  /** Undefined from a change of the settings until their files could be read. */
+  /** Undefined after a settings change, until the new TLS files have been loaded. */
   private files: ClientTlsFiles | undefined
 
-  /** Throws a TlsError. */
+  /** Throws a TlsError if the TLS files cannot be loaded. */
   constructor(settings: ClientTlsSettings, headBytesMax: number, logger: Logger) {
     this.settings = settings
     this.headBytesMax = headBytesMax
@@ -54,14 +54,18 @@ export class ForwardClient {
     this.files = undefined
   }
 
-  /** Resolves with the response, or with the reason why there is none. */
+  /**
+   * Sends an auth subrequest. Resolves with the response, or with an error message if there is
+   * none.
+   */
   async ask(url: URL, headers: Record<string, string[]>): Promise<ForwardResponse | string> {
     const { dialer, headBytesMax } = this
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     try {
       const { tls, connections } = url.protocol === 'https:' ? this.securePool() : this.plain
       const request = { url, headers, tls, dialer, signal, headBytesMax, isOfClient: true }
-      // The server may have closed a kept connection at this moment.
+      // Retry once on a new connection, since the server may have just closed the keep-alive
+      // connection.
       const again = async (error: unknown): Promise<IncomingMessage> => {
         if (errorCode(error) !== 'ECONNRESET') throw error
         return sendRequest(request)
@@ -75,8 +79,9 @@ export class ForwardClient {
   }
 
   /**
-   * A busy connection never closes by itself, so it would outlast the authority that vouched for
-   * it. With other files or settings, the old connections only finish their questions.
+   * Returns the HTTPS pool, replacing it if the TLS files or settings have changed. A busy
+   * connection never times out, so it could otherwise outlive the CA that verified it. Old
+   * connections only finish their in-flight requests.
    */
   private securePool(): Pool {
     this.files ??= new ClientTlsFiles(this.settings, PLACE, this.logger)

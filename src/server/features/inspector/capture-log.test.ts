@@ -13,7 +13,7 @@ function pathsOf(log: CaptureLog, from = 0): string[] {
   return page.hasMore ? [...paths, ...pathsOf(log, page.last)] : paths
 }
 
-test('CaptureLog: a reader gets each request once, also those that come later', () => {
+test('CaptureLog: a reader gets each request exactly once, including those added later', () => {
   const log = new CaptureLog()
   expect(log.page(0)).toMatchObject({ requests: [], hasMore: false, last: 0 })
   log.add(request('/1'))
@@ -24,7 +24,7 @@ test('CaptureLog: a reader gets each request once, also those that come later', 
   expect(log.page(last)).toMatchObject({ requests: [{ path: '/3' }], total: 3, dropped: 0 })
 })
 
-test('CaptureLog: large requests come in several pages', () => {
+test('CaptureLog: splits large requests across several pages', () => {
   const log = new CaptureLog()
   const paths = Array.from({ length: 20 }, (_, i) => `/${i}`.padEnd(50_000, 'x'))
   for (const path of paths) log.add(request(path))
@@ -32,7 +32,7 @@ test('CaptureLog: large requests come in several pages', () => {
   expect(pathsOf(log)).toEqual(paths)
 })
 
-test('CaptureLog: the latest requests stay when there are too many, or too many bytes', () => {
+test('CaptureLog: evicts the oldest requests when the count or byte limit is exceeded', () => {
   const many = new CaptureLog()
   for (let i = 0; i < REQUESTS_MAX + 2; i++) many.add(request(`/${i}`))
   expect(many.page(0)).toMatchObject({ total: REQUESTS_MAX, dropped: 2 })
@@ -48,14 +48,14 @@ test('CaptureLog: the latest requests stay when there are too many, or too many 
   )
 })
 
-test('CaptureLog: a request that is too large loses its header, not its line', () => {
+test('CaptureLog: an oversized request loses its headers but keeps its request line', () => {
   const log = new CaptureLog()
   const headers = { 'X-Long': ['x'.repeat(REQUEST_BYTES_MAX)] }
   log.add(request('/a', { status: 431, request_headers: headers }))
   expect(log.page(0).requests).toMatchObject([{ path: '/a', status: 431, request_headers: {} }])
 })
 
-test('joinParts: what is too much for a call is read with the next page', () => {
+test('joinParts: defers parts over the size limit to the next page', () => {
   const logs = Array.from({ length: 20 }, () => new CaptureLog())
   for (const log of logs) log.add(request('x'.repeat(60_000)))
   const parts = joinParts(logs.map((log) => log.page(0)))

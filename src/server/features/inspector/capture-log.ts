@@ -1,26 +1,26 @@
 import { randomUUID } from 'node:crypto'
 import type { CapturedRequestDocument } from './capture-operations.ts'
 
-/** Requests and bytes that a process keeps of a capture. */
+/** The maximum number of requests and bytes that a process keeps per capture. */
 export const REQUESTS_MAX = 5_000
 const BYTES_MAX = 8 * 1024 * 1024
-/** A longer request is kept without its header fields and bodies. */
+/** A request larger than this is stored without its headers and bodies. */
 export const REQUEST_BYTES_MAX = 64 * 1024
 
-/** Requests of one page, of a process and of a node: far below the limit of a call. */
+/** The page size limits per process and per node. Both are far below the RPC size limit. */
 const PAGE_BYTES = 128 * 1024
 const NODE_PAGE_BYTES = 1024 * 1024
 
-/** Characters of a path that is too long to be kept. */
+/** The length to which the path of an oversized request is truncated. */
 const PATH_SHOWN_MAX = 1_000
 
-/** The requests of a page that one process has seen. */
+/** One process's part of a page of captured requests. */
 export interface CapturePart {
-  /** Names the log: a process that starts again has another one. */
+  /** Identifies the log. A restarted process has a new ID. */
   readonly logId: string
   readonly requests: readonly CapturedRequestDocument[]
   readonly byteLength: number
-  /** The numbers of the request before this page, and of the last one in it. */
+  /** The sequence numbers of the request before this page and of the last request in it. */
   readonly after: number
   readonly last: number
   readonly hasMore: boolean
@@ -29,8 +29,8 @@ export interface CapturePart {
 }
 
 /**
- * The latest requests of a capture that this process has seen, numbered, as JSON: so their size in
- * memory is known.
+ * A bounded log of the most recent requests that this process has captured. Requests are numbered,
+ * and stored as serialized JSON so that their memory use is known.
  */
 export class CaptureLog {
   readonly id = randomUUID()
@@ -50,7 +50,7 @@ export class CaptureLog {
     }
   }
 
-  /** The requests after the one with this number. */
+  /** Returns a page of the requests after the given sequence number. */
   page(after: number): CapturePart {
     const { id: logId, requests, last: newest } = this
     const found: CapturedRequestDocument[] = []
@@ -76,7 +76,10 @@ export class CaptureLog {
   }
 }
 
-/** The parts of all processes of a node. What is too much for a call comes with the next page. */
+/**
+ * Merges the parts from all processes of a node. Parts that exceed the page size limit are deferred
+ * to the next page.
+ */
 export function joinParts(parts: readonly CapturePart[]): CapturePart[] {
   let byteLength = 0
   return parts.map((part) => {

@@ -21,41 +21,41 @@ import {
 } from '../../admin/api/schema.ts'
 
 const members = {
-  endpoint_id: text('The endpoint.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  since: time('When it began.'),
-  until: time('When it ends, or ended.'),
-  running: flag('Whether it records further requests.'),
-  kept_until: time('When it is deleted with its requests.'),
+  endpoint_id: text('The endpoint ID.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  since: time('When the capture started.'),
+  until: time('When the capture ends or ended.'),
+  running: flag('Whether the capture is still recording.'),
+  kept_until: time('When the capture and its requests will be deleted.'),
 }
 
-const capture = object('Capture', 'A capture of the requests of an endpoint.', members)
+const capture = object('Capture', "A capture of an endpoint's requests.", members)
 
-const captures = object('Captures', 'The captures, also those that are over.', {
+const captures = object('Captures', 'All captures, including finished ones.', {
   captures: list('The captures.', capture),
 })
 
-const body = object('CapturedBody', 'The beginning of a body, without its content coding.', {
-  text: optional(text('At most 4 KiB of text.')),
-  base64: optional(text('The same of a body that is no text, or whose coding is unknown.')),
-  truncated: flag('Whether the body goes on.'),
+const body = object('CapturedBody', 'The start of a body, after decoding its `Content-Encoding`.', {
+  text: optional(text('The first 4 KiB of a text body.')),
+  base64: optional(text('The first 4 KiB in base64, if the body is binary or its encoding is unknown.')),
+  truncated: flag('Whether the body was truncated.'),
 })
 
-const capturedRequest = object('CapturedRequest', 'A request with what was recorded of it.', {
+const capturedRequest = object('CapturedRequest', 'A captured request.', {
   ...requestMembers,
   request_body: optional(body),
   response_body: optional(body),
 })
 
-const capturedRequests = object('CapturedRequests', 'A capture with some of its requests.', {
+const capturedRequests = object('CapturedRequests', 'A capture and one page of its requests.', {
   ...members,
-  bodies: flag('Whether the node that responds records bodies: `admin.inspector.bodies`.'),
+  bodies: flag('Whether the responding node records bodies (`admin.inspector.bodies`).'),
   requests: list('The requests after the cursor, oldest first.', capturedRequest),
-  total: integer('Requests that the nodes have of this capture.'),
-  dropped: integer('Earlier requests that gave way to later ones.'),
-  next: optional(text('The `cursor` of the following requests; missing at the end.')),
-  latest: text('The `cursor` of requests that are recorded after this response.'),
-  missing_nodes: list('Nodes that did not respond: their requests are missing.', missingNode),
+  total: integer('The number of requests that the nodes hold for this capture.'),
+  dropped: integer('The number of older requests that were evicted to make room.'),
+  next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
+  latest: text('The `cursor` for requests recorded after this response.'),
+  missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
 })
 
 const deleted = object('DeletedCapture', 'The capture and its requests are deleted.', WRITTEN)
@@ -67,7 +67,9 @@ export type CapturedRequestDocument = ValueOf<typeof capturedRequest>
 export type CapturedRequestsDocument = ValueOf<typeof capturedRequests>
 export type DeletedCaptureDocument = ValueOf<typeof deleted>
 
-/** An endpoint without a capture gives undefined. */
+/**
+ * Manages captures. `stop`, `delete` and `read` return undefined if the endpoint has no capture.
+ */
 export interface CaptureSource {
   list(): CapturesDocument
   begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError>
@@ -83,7 +85,7 @@ const listCaptures = operation({
   method: 'GET',
   path: '/captures',
   scope: 'local',
-  summary: 'The captures of requests.',
+  summary: 'Lists the request captures.',
   response: captures,
   respond: (source: CaptureSource) => source.list(),
 })
@@ -93,15 +95,15 @@ const startCapture = operation({
   method: 'POST',
   path: '/endpoints/{id}/capture',
   scope: 'write',
-  summary: 'Records all requests of an endpoint for a while.',
+  summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
-    'Within 2 s all nodes record each request of the endpoint when it ends, and each connection ' +
-    'when it begins: with its headers, except the values of those that carry credentials, ' +
-    'and with the first 4 KiB of bodies where `admin.inspector.bodies` is set. It takes the ' +
-    'place of an earlier capture of the endpoint that is over.',
+    "Within 2 s, all nodes start recording the endpoint's requests as they complete and its " +
+      'connections as they open. Headers are recorded with credentials redacted. If ' +
+      '`admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. ' +
+      'Replaces a finished capture of the same endpoint.',
   ...ENDPOINT_PARAMETERS,
-  body: object('CaptureRequest', 'For how long.', {
-    for: optional(nonEmpty(text('For how long, at most `5m`; `1m` by default.'))),
+  body: object('CaptureRequest', 'The duration of the capture.', {
+    for: optional(nonEmpty(text('How long to record, at most `5m`. Defaults to `1m`.'))),
   }),
   auditFields: ({ for: duration = '1m' }) => ({ duration }),
   response: capture,
@@ -119,7 +121,7 @@ const stopCapture = operation({
   method: 'POST',
   path: '/endpoints/{id}/capture/stop',
   scope: 'write',
-  summary: 'Ends a capture before its time; its requests stay.',
+  summary: 'Stops a capture early and keeps its requests.',
   ...ENDPOINT_PARAMETERS,
   response: capture,
   respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
@@ -131,7 +133,7 @@ const deleteCapture = operation({
   method: 'DELETE',
   path: '/endpoints/{id}/capture',
   scope: 'write',
-  summary: 'Deletes a capture with its requests, also one that is running.',
+  summary: 'Deletes a capture and its requests, even if it is still running.',
   ...ENDPOINT_PARAMETERS,
   response: deleted,
   respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
@@ -143,14 +145,14 @@ const readCapture = operation({
   method: 'GET',
   path: '/endpoints/{id}/capture',
   scope: 'local',
-  summary: 'The requests of a capture, also while it is running.',
+  summary: "Returns a capture's requests, even while it is running.",
   description:
-    'Each node keeps its latest requests in memory, up to 5,000 or 8 MiB of them, for an hour ' +
-    'after the end of the capture.',
+    'Each node keeps its most recent requests in memory (up to 5,000 requests or 8 MiB) for ' +
+      'an hour after the capture ends.',
   params: ENDPOINT_PARAMETERS.params,
   query: {
     ...ENDPOINT_PARAMETERS.query,
-    cursor: optional(mayBeEmpty(text('`next` or `latest` of an earlier response.'))),
+    cursor: optional(mayBeEmpty(text('The `next` or `latest` value from an earlier response.'))),
   },
   response: capturedRequests,
   respond: async (source: CaptureSource, { params: { id }, query: { tenant, cursor } }) =>

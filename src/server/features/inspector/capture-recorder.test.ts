@@ -44,7 +44,7 @@ function recorderOf({ bodies = false } = {}) {
   return { recorder, recorded }
 }
 
-test('CaptureRecorder: records all fields without their secrets', () => {
+test('CaptureRecorder: records all headers and redacts credentials', () => {
   const { recorder, recorded } = recorderOf()
   expect(recorder.isActive).toBe(false)
   recorder.set(SHOP, TERMS)
@@ -61,7 +61,7 @@ test('CaptureRecorder: records all fields without their secrets', () => {
   expect(JSON.stringify(recorded())).not.toContain('s3cret')
 })
 
-test('CaptureRecorder: records the endpoint of its tenant and no other', () => {
+test('CaptureRecorder: records only the captured endpoint in the captured tenant', () => {
   const { recorder, recorded } = recorderOf()
   const ofAcme = routeKeyOf('acme', 'shop')
   recorder.set(ofAcme, TERMS)
@@ -75,7 +75,7 @@ test('CaptureRecorder: records the endpoint of its tenant and no other', () => {
   expect(recorded(ofAcme)).toHaveLength(2)
 })
 
-test('CaptureRecorder: a request in flight at the end is recorded, a later one not', () => {
+test('CaptureRecorder: records a request that is in flight when the capture ends, but not a later one', () => {
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
   vi.setSystemTime(TERMS.untilMs + 10_000)
@@ -85,7 +85,7 @@ test('CaptureRecorder: a request in flight at the end is recorded, a later one n
   expect(recorded()).toHaveLength(1)
 })
 
-test('CaptureRecorder: a new capture and the expiry drop the requests', () => {
+test('CaptureRecorder: discards the requests when a new capture starts or the capture expires', () => {
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
   recorder.finished(outcomeOf(), { durationMs: 1 })
@@ -98,7 +98,7 @@ test('CaptureRecorder: a new capture and the expiry drop the requests', () => {
   expect(recorder.isActive).toBe(false)
 })
 
-test('CaptureRecorder: records bodies only where the setting allows it', () => {
+test('CaptureRecorder: records bodies only if the setting is enabled', () => {
   const { recorder, recorded } = recorderOf({ bodies: true })
   const outcome = outcomeOf()
   expect(recorder.bodyObserver(outcome.request)).toBeUndefined()
@@ -118,30 +118,30 @@ function shown(pieces: readonly (string | Uint8Array)[], coding = '') {
   return excerpt.shown(['Content-Encoding', coding])
 }
 
-test('BodyExcerpt: a body is shown as text, a missing one not at all', () => {
+test('BodyExcerpt: shows a body as text, and omits a missing body', () => {
   expect(shown(['{"a":', '"ä"}'])).toEqual({ text: '{"a":"ä"}', truncated: false })
   expect(shown([])).toBeUndefined()
   expect(shown([''])).toBeUndefined()
 })
 
-test('BodyExcerpt: keeps 4 KiB, and says that there was more', () => {
+test('BodyExcerpt: keeps 4 KiB and marks a longer body as truncated', () => {
   const whole = 'x'.repeat(BODY_BYTES_MAX)
   expect(shown([whole])).toEqual({ text: whole, truncated: false })
   expect(shown([whole, 'y'])).toEqual({ text: whole, truncated: true })
   expect(shown(['y', whole])).toEqual({ text: `y${whole.slice(1)}`, truncated: true })
 })
 
-test('BodyExcerpt: a character that is cut does not make a text binary', () => {
+test('BodyExcerpt: a truncated multi-byte character does not make text count as binary', () => {
   const text = 'x'.repeat(BODY_BYTES_MAX - 1)
   expect(shown([`${text}ä`])).toEqual({ text, truncated: true })
 })
 
-test('BodyExcerpt: bytes that are no text are shown as base64', () => {
+test('BodyExcerpt: shows binary data as base64', () => {
   expect(shown([Buffer.of(0, 1, 2)])).toEqual({ base64: 'AAEC', truncated: false })
   expect(shown([Buffer.of(0xff)])).toEqual({ base64: '/w==', truncated: false })
 })
 
-test('BodyExcerpt: keeps a copy, since buffers are used again', () => {
+test('BodyExcerpt: copies the bytes, since buffers are reused', () => {
   const buffer = Buffer.from('first')
   const excerpt = new BodyExcerpt()
   excerpt.add(buffer)
@@ -149,7 +149,7 @@ test('BodyExcerpt: keeps a copy, since buffers are used again', () => {
   expect(excerpt.shown([])).toMatchObject({ text: 'first' })
 })
 
-test('BodyExcerpt: removes the content coding, also of a part', () => {
+test('BodyExcerpt: decodes the content encoding, even for a truncated body', () => {
   const long = Array.from({ length: 3_000 }, (_, i) => `line ${i * 7919}`).join('\n')
   for (const [coding, encode] of [
     ['gzip', gzipSync],
@@ -165,7 +165,7 @@ test('BodyExcerpt: removes the content coding, also of a part', () => {
   }
 })
 
-test('BodyExcerpt: a small body that would become a huge one stays as it is', () => {
+test('BodyExcerpt: leaves a decompression bomb compressed', () => {
   const bomb = gzipSync(Buffer.alloc(3_000_000))
   expect(bomb.length).toBeLessThan(BODY_BYTES_MAX)
   expect(shown([bomb], 'gzip')).toEqual({ base64: bomb.toString('base64'), truncated: false })

@@ -10,12 +10,12 @@ import { CaptureLog } from './capture-log.ts'
 import type { CapturedBodyDocument } from './capture-operations.ts'
 import { RequestDocuments } from './request-documents.ts'
 
-/** A capture as all nodes know it. Times are in milliseconds since 1970. */
+/** A capture's ID and schedule, as replicated to all nodes. Times are Unix time in ms. */
 export interface CaptureTerms {
-  /** Another capture of the same endpoint has another id. */
+  /** Unique per capture, even for the same endpoint. */
   readonly id: string
   readonly untilMs: number
-  /** When it is deleted with its requests. */
+  /** When the capture and its requests are deleted. */
   readonly keptUntilMs: number
 }
 
@@ -33,14 +33,15 @@ export interface CaptureRecorderOptions {
 }
 
 /**
- * Records the requests of captured endpoints that clients send to this process: each one that was
- * in flight while its capture ran. Without a capture each request costs two comparisons.
+ * Records the requests for captured endpoints that clients send to this process. A request is
+ * recorded if it was in flight while the capture was running. With no captures, the overhead is two
+ * comparisons per request.
  */
 export class CaptureRecorder implements RequestWatcher {
   private readonly options: CaptureRecorderOptions
   private readonly documents: RequestDocuments
   private readonly recordings = new Map<RouteKey, Recording>()
-  /** Of requests in flight. */
+  /** The body excerpts of in-flight requests. */
   private readonly bodies = new WeakMap<EdgeRequest, CapturedBodies>()
   isActive = false
 
@@ -49,7 +50,7 @@ export class CaptureRecorder implements RequestWatcher {
     this.documents = new RequestDocuments(options.nodeId, ['*'])
   }
 
-  /** Begins a capture, or changes the end of one. */
+  /** Starts a capture, or updates the end time of an existing one. */
   set(routeKey: RouteKey, terms: CaptureTerms): void {
     const known = this.recordings.get(routeKey)
     clearTimeout(known?.expiry)
@@ -66,7 +67,10 @@ export class CaptureRecorder implements RequestWatcher {
     this.isActive = this.recordings.size > 0
   }
 
-  /** Undefined while this process has not heard of the capture. */
+  /**
+   * Returns the capture's log, or undefined if the capture has not been replicated to this process
+   * yet.
+   */
   logOf(routeKey: RouteKey, captureId: string): CaptureLog | undefined {
     const recording = this.recordings.get(routeKey)
     return recording?.terms.id === captureId ? recording.log : undefined
@@ -80,7 +84,7 @@ export class CaptureRecorder implements RequestWatcher {
     return bodies
   }
 
-  /** A connection may last for days, so it is recorded when it begins. */
+  /** An upgraded connection may last for days, so it is recorded when it opens. */
   connected(outcome: Outcome, useSoFar: () => RequestUse): void {
     this.record(outcome, useSoFar().durationMs)
   }
@@ -102,13 +106,15 @@ export class CaptureRecorder implements RequestWatcher {
     })
   }
 
-  /** The endpoint that a request names. Its tenant is unknown when the token was refused. */
+  /**
+   * Returns the route key that a request asks for. The tenant is unknown if the token was rejected.
+   */
   private keyOf({ endpointId, tenantId = '' }: EdgeRequest): RouteKey | undefined {
     if (endpointId === undefined) return undefined
     return this.options.tenants.routeKeyOf(tenantId, endpointId)
   }
 
-  /** The recording for a request that began at this time. */
+  /** Returns the recording that covers a request which started at `startedAtMs`. */
   private recordingOf(routeKey: RouteKey | undefined, beganAtMs: number): Recording | undefined {
     const recording = routeKey && this.recordings.get(routeKey)
     return recording === undefined || beganAtMs > recording.terms.untilMs ? undefined : recording
@@ -128,13 +134,13 @@ class CapturedBodies implements BodyObserver {
   }
 }
 
-/** Bytes of each body that are kept, and shown. */
+/** The number of bytes of each body that are kept and shown. */
 export const BODY_BYTES_MAX = 4_096
 
-/** A body that becomes longer than this without its coding is shown as it was sent. */
+/** A body that decompresses to more than this is shown as it was sent. */
 const DECODED_BYTES_MAX = 256 * 1024
 
-/** The end of the coding is missing where the body is longer than what is kept of it. */
+/** Decompressors that tolerate truncated input, since only the start of a body is kept. */
 const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
   gzip: (bytes) =>
     gunzipSync(bytes, {
@@ -153,11 +159,11 @@ const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
     }),
 }
 
-/** Control characters that texts do not have. */
-// oxlint-disable-next-line no-control-regex -- they are what is looked for
+/** Control characters that do not occur in text. */
+// oxlint-disable-next-line no-control-regex -- the pattern is meant to match them
 const BINARY = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
 
-/** Keeps the beginning of a body. */
+/** Keeps the first BODY_BYTES_MAX bytes of a body. */
 export class BodyExcerpt {
   private readonly pieces: Uint8Array[] = []
   private keptBytes = 0
@@ -168,11 +174,14 @@ export class BodyExcerpt {
     if (piece.length < bytes.length) this.isCut = true
     if (piece.length === 0) return
     this.keptBytes += piece.length
-    // A copy: the buffer of the connection is used again.
+    // Copy the bytes, because the connection reuses its buffer.
     this.pieces.push(Buffer.from(piece))
   }
 
-  /** The excerpt as the API shows it; `fields` name the coding. Undefined without a body. */
+  /**
+   * Returns the excerpt in API form, decoded according to `Content-Encoding` in `headers`. Returns
+   * undefined if there is no body.
+   */
   shown(fields: Readonly<Fields>): CapturedBodyDocument | undefined {
     if (this.keptBytes === 0) return undefined
     const sent = Buffer.concat(this.pieces)
@@ -191,15 +200,15 @@ function decode(bytes: Uint8Array, coding: string): Uint8Array {
   try {
     return decoder?.(bytes) ?? bytes
   } catch {
-    // Malformed, or a small body that would become a large one.
+    // The body is malformed or a decompression bomb.
     return bytes
   }
 }
 
-/** Undefined when the bytes are no text. */
+/** Decodes UTF-8 text. Returns undefined if the bytes are binary. */
 function textOf(bytes: Uint8Array): { readonly text: string } | undefined {
   try {
-    // As a stream: the last character may be cut.
+    // Use stream mode, because the last character may be truncated.
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true })
     return BINARY.test(text) ? undefined : { text }
   } catch {

@@ -20,7 +20,7 @@ import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type CapturePart, joinParts } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
 
-/** The capture of an endpoint, under its route key. Times are in milliseconds since 1970. */
+/** The record of an endpoint's capture, keyed by route key. Times are Unix time in ms. */
 interface Terms {
   readonly id: string
   readonly sinceMs: number
@@ -33,24 +33,29 @@ const CAPTURE = defineRecordKind<Terms>({
   budget: 10_000,
 })
 
-/** `after` has the number of the last request that the reader has, by the id of its log. */
+/**
+ * RPC that reads captured requests. `after` maps each log ID to the sequence number of the last
+ * request that the reader has.
+ */
 const READ_CALL = defineCall({
   name: 'captured-requests',
   parse: shaped({ routeKey: 'text', captureId: 'text', after: 'object' }),
-  // Requests are private: strangers that reach the gossip port must not read them.
+  // Requests are private, so untrusted peers that can reach the gossip port must not read them.
   needsSecret: true,
   merge: (results: readonly CapturePart[][]) => joinParts(results.flat()),
 })
 
-/** How long requests are kept after the end of their capture. */
+/** How long requests are kept after their capture ends. */
 const KEPT_MS = 3_600_000
 
-/** Each may fill its part of the memory of every process. */
+/**
+ * The maximum number of captures, since each can use its full memory allowance in every process.
+ */
 const CAPTURES_MAX = 4
 
 /**
- * Operators capture the requests of an endpoint: a shared record tells all nodes, also those that
- * join later, until when. Each node keeps what it records, and is asked for it.
+ * Lets operators capture an endpoint's requests. A replicated record tells all nodes, including
+ * those that join later, how long to record. Each node stores what it records and serves it by RPC.
  */
 class EndpointCaptures implements CaptureSource {
   readonly handlers = [
@@ -66,7 +71,7 @@ class EndpointCaptures implements CaptureSource {
       return this.watcher.set(asRouteKey(key), terms)
     }),
   ]
-  /** Has the requests of this process. */
+  /** Holds the requests captured by this process. */
   readonly watcher: CaptureRecorder
   private readonly node: NodeServices
 
@@ -169,14 +174,14 @@ function documentOf({ key, value, expiresAtMs = 0 }: LiveRecord<Terms>): Capture
   }
 }
 
-/** The number of the last request that a client has, by the id of its log. */
+/** Maps each log ID to the sequence number of the last request that the client has. */
 type CaptureCursor = Readonly<Record<string, number>>
 
 function cursorOf(cursor: CaptureCursor): string {
   return Buffer.from(JSON.stringify(cursor)).toString('base64url')
 }
 
-/** A text that is no cursor begins at the start. */
+/** Parses a cursor. An invalid cursor reads from the beginning. */
 function readCursor(text = ''): CaptureCursor {
   const parsed = jsonOf(Buffer.from(text, 'base64url').toString())
   const entries = Object.entries(parsed ?? {})

@@ -2,12 +2,12 @@ import { FieldSelection, withoutQuery } from '../../../log/field-selection.ts'
 import type { RequestDocument } from './request-operations.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 
-/** Describes requests as the API shows them: without queries and without credentials. */
+/** Formats requests for the admin API, without query strings or credentials. */
 export class RequestDocuments {
   private readonly nodeId: string
   private readonly fields: FieldSelection
 
-  /** `shownFields` are the names of the header fields that are shown; `*` stands for all. */
+  /** `shownHeaders` lists the names of the headers to include; `*` includes all. */
   constructor(nodeId: string, shownFields: readonly string[]) {
     this.nodeId = nodeId
     this.fields = new FieldSelection({ allowList: shownFields, blockList: [] })

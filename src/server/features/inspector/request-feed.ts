@@ -21,28 +21,28 @@ const REQUESTS_CALL = defineCall<RequestQuestion, SeenRequests>({
     const question = parseQuestion(body)
     return parseFilter(question?.filter) && question
   },
-  // Requests are private: strangers that reach the gossip port must not read them.
+  // Requests are private, so untrusted peers that can reach the gossip port must not read them.
   needsSecret: true,
   merge: joined,
 })
 
-/** How often the nodes are asked for new requests. */
+/** How often to poll the nodes for new requests. */
 const POLL_MS = 1_000
 
-/** The viewer of a call, and what it wants to see. */
+/** The RPC payload: who is watching, and their filter. */
 interface RequestQuestion {
   readonly viewerId: string
   readonly filter: RequestFilter
 }
 
-/** Shows the requests of all nodes as they end: it asks each node for those that are new. */
+/** Streams the completed requests of all nodes by polling each node for new ones. */
 class RequestFeed implements RequestSource {
   readonly handlers = [
     handler(REQUESTS_CALL, ({ viewerId, filter }) =>
       this.watcher.take(viewerId, filter, performance.now()),
     ),
   ]
-  /** Has the requests of this process. */
+  /** Buffers this process's requests. */
   readonly watcher: RequestTap
   private readonly node: NodeServices
 

@@ -15,47 +15,47 @@ import {
 } from '../../admin/api/schema.ts'
 
 const headers = table(
-  'Some of the headers; values that carry credentials are never shown.',
+  'Selected headers. Values that contain credentials are never shown.',
   list('', text('')),
 )
 
-/** The members of every document of a request. */
+/** The properties shared by all request schemas. */
 export const requestMembers = {
-  time: time('When it was over.'),
+  time: time('When the request completed.'),
   node_id: text('The node that the client was connected to.'),
-  endpoint_id: optional(text('The endpoint that it asked for.')),
-  tenant_id: optional(text('The tenant, for an endpoint of a tenant.')),
-  client: optional(text('The address of the client.')),
-  method: text('Its method.'),
-  host: text('Its Host.'),
-  path: text('Its path, without the query, which may hold secrets.'),
+  endpoint_id: optional(text('The requested endpoint.')),
+  tenant_id: optional(text("The endpoint's tenant, if it has one.")),
+  client: optional(text('The client IP address.')),
+  method: text('The HTTP method.'),
+  host: text('The `Host` header.'),
+  path: text('The request path. The query string is omitted because it may contain secrets.'),
   protocol: text('`HTTP/1.1` or `HTTP/2.0`.'),
-  status: integer('The status of the response; 499 if the client left before.'),
-  duration_ms: number('How long it took.'),
-  request_bytes: integer('Bytes of its body.'),
-  response_bytes: integer('Bytes of the body of the response.'),
-  attempts: integer('How many upstreams got it.'),
-  upstream: optional(text('The last one: the id of a node, or the address of an agent.')),
-  cause: optional(text('Why it did not get the whole response of a service.')),
-  reason: optional(text('The same in detail.')),
-  request_id: optional(text('Its id, as in logs.')),
-  trace_id: optional(text('Its trace, if it was recorded.')),
+  status: integer('The response status, or 499 if the client disconnected first.'),
+  duration_ms: number('The request duration, in milliseconds.'),
+  request_bytes: integer('The size of the request body, in bytes.'),
+  response_bytes: integer('The size of the response body, in bytes.'),
+  attempts: integer('The number of upstreams that were tried.'),
+  upstream: optional(text("The last upstream tried: a node ID or an agent's address.")),
+  cause: optional(text('Why the client did not receive a complete response from the service.')),
+  reason: optional(text('A detailed description of `cause`.')),
+  request_id: optional(text('The request ID, as it appears in logs.')),
+  trace_id: optional(text('The trace ID, if the request was traced.')),
   request_headers: headers,
   response_headers: headers,
 }
 
-const request = object('Request', 'A request that has its response.', requestMembers)
+const request = object('Request', 'A completed request.', requestMembers)
 
-const requests = object('Requests', 'The requests of the last moment, oldest first.', {
+const requests = object('Requests', 'The requests completed since the previous event, oldest first.', {
   requests: list('The requests.', request),
-  skipped: integer('Further ones that matched, beyond 50 in a second.'),
-  missing_nodes: list('Nodes that did not respond: their requests are missing.', missingNode),
+  skipped: integer('The number of matching requests omitted because of the limit of 50 per second.'),
+  missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
 })
 
 export type RequestDocument = ValueOf<typeof request>
 export type RequestsDocument = ValueOf<typeof requests>
 
-/** Which requests are shown. */
+/** Selects the requests to show. */
 export interface RequestFilter {
   readonly endpoint?: string | undefined
   readonly tenant?: string | undefined
@@ -64,7 +64,7 @@ export interface RequestFilter {
 }
 
 export interface RequestSource {
-  /** Sends requests as they end, until the stream closes. */
+  /** Sends requests as they complete, until the stream closes. */
   watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void
 }
 
@@ -73,16 +73,17 @@ const watchRequests = eventOperation({
   method: 'GET',
   path: '/requests',
   scope: 'local',
-  summary: 'Requests of all nodes as they end.',
+  summary: 'Streams the requests of all nodes as they complete.',
   description:
-    'Up to 50 requests in a second, without bodies. Nodes gather them only while a client watches.',
+    'Sends up to 50 requests per second, without bodies. Nodes collect requests only while a ' +
+      'client is watching.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only requests for this endpoint.'))),
     tenant: optional(mayBeEmpty(text('Only requests for endpoints of this tenant.'))),
     method: optional(mayBeEmpty(text('Only requests with this method.'))),
     status: optional(
       mayBeEmpty(
-        text('Only responses with this status, or of a class: `404`, `5xx`.', {
+        text('Only responses with this status or status class, such as `404` or `5xx`.', {
           pattern: '^[1-5](\\d\\d|xx)$',
         }),
       ),

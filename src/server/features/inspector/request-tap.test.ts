@@ -25,7 +25,7 @@ function outcome(status = 200, endpointId = 'shop'): Outcome {
   }
 }
 
-test('RequestTap: gathers only while a viewer asks', () => {
+test('RequestTap: collects requests only while a viewer is polling', () => {
   const tap = new RequestTap('n1')
   expect(tap.isActive).toBe(false)
   expect(tap.take('a', {}, 0).requests).toEqual([])
@@ -39,7 +39,7 @@ test('RequestTap: gathers only while a viewer asks', () => {
   expect(tap.isActive).toBe(false)
 })
 
-test('RequestTap: shows no credentials', () => {
+test('RequestTap: does not expose credentials', () => {
   const tap = new RequestTap('n1')
   tap.take('a', {}, 0)
   tap.finished(outcome(), { durationMs: 1 }, 0)
@@ -51,7 +51,7 @@ test('RequestTap: shows no credentials', () => {
   })
 })
 
-test('RequestTap: a viewer sees what it asked for, at most 50 in a second', () => {
+test('RequestTap: a viewer gets only the requests that match its filter, at most 50 per second', () => {
   const tap = new RequestTap('n1')
   tap.take('errors', { status: '5xx' }, 0)
   tap.take('missing', { status: '404', endpoint: 'wiki' }, 0)

@@ -5,16 +5,16 @@ import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
 import { RequestDocuments } from './request-documents.ts'
 
-/** Requests that a viewer gets in a second. */
+/** The maximum number of requests per second sent to a viewer. */
 export const SHOWN_PER_SECOND = 50
 
-/** A viewer that asks no more has left. */
+/** A viewer that has not polled for this long is considered gone. */
 const VIEWER_GONE_MS = 5_000
 
-/** Viewers at once; a further one takes the place of the first. */
+/** The maximum number of concurrent viewers. A new viewer evicts the oldest. */
 const VIEWERS_MAX = 32
 
-/** The header fields that are shown. */
+/** The headers included in the output. */
 const SHOWN_FIELDS = [
   'accept',
   'cache-control',
@@ -30,7 +30,7 @@ const SHOWN_FIELDS = [
   'user-agent',
 ]
 
-/** Requests that a viewer has not seen yet. */
+/** The requests collected for a viewer since its last poll. */
 export interface SeenRequests {
   readonly requests: readonly RequestDocument[]
   readonly skipped: number
@@ -45,8 +45,8 @@ interface Viewer {
 }
 
 /**
- * Gathers the requests that viewers watch on this node. Without a viewer each request costs one
- * comparison.
+ * Collects the requests that viewers are watching on this node. With no viewers, the overhead is
+ * one comparison per request.
  */
 export class RequestTap implements RequestWatcher {
   private readonly viewers = new BoundedMap<string, Viewer>(VIEWERS_MAX)
@@ -57,7 +57,7 @@ export class RequestTap implements RequestWatcher {
     this.documents = new RequestDocuments(nodeId, SHOWN_FIELDS)
   }
 
-  /** The requests since the viewer asked last; its first call begins to gather. */
+  /** Returns the requests since the viewer's last poll. The first call starts collecting. */
   take(viewerId: string, filter: RequestFilter, nowMs: number): SeenRequests {
     this.dropOld(nowMs)
     const viewer = this.viewers.get(viewerId)
@@ -74,7 +74,7 @@ export class RequestTap implements RequestWatcher {
 
   finished(outcome: Outcome, { durationMs }: RequestUse, nowMs: number): void {
     this.dropOld(nowMs)
-    // Whole seconds, so that the windows of all viewers begin together.
+    // Round down to whole seconds, so that the rate limit windows of all viewers are aligned.
     const secondMs = Math.floor(nowMs / 1_000) * 1_000
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
@@ -101,7 +101,7 @@ function matches(filter: RequestFilter, { request, status }: Outcome): boolean {
   )
 }
 
-/** `404` is one status, `5xx` a class of them. */
+/** Matches a status against an exact code (`404`) or a class (`5xx`). */
 function isOfClass(status: number, text: string): boolean {
   return text.endsWith('xx') ? text.startsWith(String(status).charAt(0)) : String(status) === text
 }

@@ -15,41 +15,42 @@ const port = word('The port.', ['proxy', 'upstream', 'admin'])
 
 const quota = (what: string) =>
   object('', what, {
-    used: integer('In use now.'),
-    limit: optional(integer('The most that is allowed; missing without a limit.')),
+    used: integer('The current usage.'),
+    limit: optional(integer('The limit. Omitted if unlimited.')),
   })
 
-const nodeLimits = object('NodeLimits', 'What a node refuses, and what it has left.', {
-  node_id: text('The node.'),
+const nodeLimits = object('NodeLimits', 'What a node has rejected, and how much of its quotas is in use.', {
+  node_id: text('The node ID.'),
   ports: optional(
     list(
-      'Who may use each port. Missing for nodes of 0.2.0.',
+      'Who can access each port. Omitted by 0.2.0 nodes.',
       object('', '', {
         port: word('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-        access: text('In words, as `every host with a token`.'),
-        open: flag('Whether it takes anyone who reaches the machine.'),
+        access: text('A human-readable description, such as `every host with a token`.'),
+        open: flag('Whether the port accepts anyone who can reach the machine.'),
       }),
     ),
   ),
   exceeded: list(
     'Limits that were exceeded since the node started.',
     object('', '', {
-      limit: text('The setting of the limit, or its short name.'),
-      total: integer('What was refused or ended because of it.'),
+      limit: text("The name of the limit's setting, or its short name."),
+      total: integer('How many times the limit caused something to be rejected or closed.'),
     }),
   ),
   refusals: list(
-    'Requests and listeners that were refused for want of permission.',
-    object('', '', { port, reason: text('Why.'), total: integer('How many.') }),
+    'Requests and listeners that were rejected as unauthorized.',
+    object('', '', { port, reason: text('The reason for the rejection.'), total: integer('The number of rejections.') }),
   ),
   bans: list(
-    'Addresses whose connections get no response for a while, because they flooded the port.',
-    object('', '', { port, address: text('The address.'), until: time('When the ban ends.') }),
+    'Addresses that are temporarily banned for flooding a port. Their connections get no ' +
+      'response.',
+    object('', '', { port, address: text('The banned address.'), until: time('When the ban expires.') }),
   ),
   tenants: list(
-    'What each tenant uses of this node.',
+    "Each tenant's quota usage on this node.",
     object('', '', {
-      id: text('The tenant.'),
+      id: text('The tenant ID.'),
       endpoints: quota('Endpoints.'),
       connections: quota('Tunnels.'),
       requests: quota('Requests in flight.'),
@@ -59,29 +60,30 @@ const nodeLimits = object('NodeLimits', 'What a node refuses, and what it has le
     'The certificate files of the ports.',
     object('', '', {
       port,
-      expires_at: time('When it expires.'),
-      renew_by: optional(time('From when it is a problem. Nodes before 0.4.0 do not say.')),
+      expires_at: time('When the certificate expires.'),
+      renew_by: optional(time('When the approaching expiry starts to be reported as a problem. Omitted by nodes ' +
+        'older than 0.4.0.')),
     }),
   ),
   key_sets: list(
-    'The key sets (JWKS) that tokens are verified with.',
+    'The key sets (JWKS) used to verify tokens.',
     object('', '', {
-      url: text('Where the set comes from.'),
-      keys: integer('Keys in use.'),
-      loaded: flag('Whether the last attempt to load it succeeded.'),
+      url: text('The URL of the key set.'),
+      keys: integer('The number of keys in use.'),
+      loaded: flag('Whether the last attempt to load the key set succeeded.'),
     }),
   ),
 })
 
-export const limitList = object('Limits', 'Refusals, bans, quotas and certificates of all nodes.', {
+export const limitList = object('Limits', 'The rejections, bans, quotas and certificates of all nodes.', {
   nodes: list('The nodes.', nodeLimits),
   missing_nodes: list('Nodes that did not respond.', missingNode),
 })
 
-export const unbanned = object('Unbanned', 'A ban is lifted.', {
-  address: text('The address.'),
-  nodes: list('The nodes that had banned it.', text('')),
-  missing_nodes: list('Nodes that did not respond: there a ban goes on.', missingNode),
+export const unbanned = object('Unbanned', 'The result of lifting a ban.', {
+  address: text('The unbanned address.'),
+  nodes: list('The nodes that had banned the address.', text('')),
+  missing_nodes: list('Nodes that did not respond. Any ban on those nodes stays in effect.', missingNode),
 })
 
 export type NodeLimitsDocument = ValueOf<typeof nodeLimits>

@@ -8,7 +8,7 @@ import { limitList, unbanned, type NodeLimitsDocument } from './limit-documents.
 
 type Port = NodeLimitsDocument['bans'][number]['port']
 
-/** The refusals of this process, and what it has left. */
+/** Builds this process's report of rejections, bans and quota usage. */
 function limitReport({
   nodeId,
   limits,
@@ -44,12 +44,12 @@ function limitReport({
   }
 }
 
-/** Zero is no limit. */
+/** A limit of zero means unlimited, and is omitted. */
 function quotaOf({ used, limit }: { readonly used: number; readonly limit: number }) {
   return limit === 0 ? { used } : { used, limit }
 }
 
-/** The report of a node, from those of its processes. */
+/** Merges the reports of a node's processes into one. */
 function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocument {
   const [own, ...others] = documents as readonly [NodeLimitsDocument, ...NodeLimitsDocument[]]
   return {
@@ -83,7 +83,7 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
   }
 }
 
-/** Adds the totals of items with the same key. */
+/** Merges items with the same key by summing their totals. */
 function summed<Item extends { readonly total: number }>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
@@ -98,7 +98,10 @@ function summed<Item extends { readonly total: number }>(
 
 const LIMITS_CALL = defineCall({ name: 'limits', parse: noBody, merge: mergeLimits })
 
-/** Lifts the bans of an address. The result has the id of the node if there was one. */
+/**
+ * RPC that lifts all bans on an address. The result contains the node's ID if the address was
+ * banned there.
+ */
 const UNBAN_CALL = defineCall<string, readonly string[]>({
   name: 'unban',
   parse: textBody,
@@ -113,7 +116,8 @@ const getLimits = operation({
   method: 'GET',
   path: '/limits',
   scope: 'read',
-  summary: 'What the nodes refuse: limits, tokens, bans; quotas of tenants, certificates, keys.',
+  summary: "Returns each node's exceeded limits, auth rejections, bans, tenant quotas, certificates " +
+    'and key sets.',
   response: limitList,
   respond: async ({ table, calls }: Source) => {
     const { results, missing } = await gather(calls, reachableIds(table), LIMITS_CALL, null)
@@ -126,7 +130,7 @@ const liftBan = operation({
   method: 'DELETE',
   path: '/bans/{address}',
   scope: 'write',
-  summary: 'Lifts the bans of an address on all nodes and ports.',
+  summary: 'Lifts all bans on an address, on every node and port.',
   params: { address: text('The address that was banned.') },
   response: unbanned,
   respond: async ({ table, calls }: Source, { params: { address } }) => {
@@ -135,7 +139,7 @@ const liftBan = operation({
   },
 })
 
-/** Shows what all nodes refuse, and lifts bans. */
+/** The admin API to inspect limits and rejections across the cluster, and to lift bans. */
 export const limits = defineFeature({
   operations: [getLimits, liftBan],
   build: (node, primary) => ({

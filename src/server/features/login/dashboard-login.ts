@@ -24,7 +24,10 @@ const LACKS_CLAIMS = {
   write: requestError(403, 'you lack the claims of admin.login.write'),
 } as const
 
-/** `admin.login`: the admin port is its own callback host. */
+/**
+ * OIDC login for the dashboard (`admin.login`). The admin port also serves as its own callback
+ * host.
+ */
 export class DashboardLogin implements AdminLogin {
   private readonly config: AdminLoginConfig
   private readonly shared: SharedOptions
@@ -98,7 +101,8 @@ export class DashboardLogin implements AdminLogin {
     const { site, flow, shared, demands } = this
     const session = flow.sessions.find(rawHeaders, placeOf(site), Date.now())
     if (session === undefined || shared.isRevoked(session, site)) return undefined
-    // The user may have claims that nobody asked for at the login.
+    // The claim requirements have changed since login, so the user may have claims that the session
+    // did not store.
     const isOutdated = session.chosenFor !== demands.digest && this.scopeOf(session) !== 'write'
     return isOutdated ? undefined : session
   }
@@ -111,7 +115,7 @@ export class DashboardLogin implements AdminLogin {
   }
 }
 
-/** A session in the place of a token, for the audit log. */
+/** Converts a session to a grant, so that it can stand in for a token in the audit log. */
 function grantOf({ subject }: Session, admin: AdminScope): Grant {
   const nothing = { listen: [], connect: [], hosts: [], tenantId: undefined }
   return { ...nothing, admin, subject, expiresAtMs: 0, keyFingerprint: '' }

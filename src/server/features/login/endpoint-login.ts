@@ -36,16 +36,22 @@ const UNKNOWN_HOST = requestError(
 
 type Services = Pick<NodeServices, 'config' | 'accessRules' | 'publicOrigins'>
 
-/** `proxy.login`: admits browsers by a session for one host and endpoint. */
+/**
+ * OIDC login for endpoints (`proxy.login`). Authenticates browsers with a session that is bound to
+ * one host and endpoint.
+ */
 export class EndpointLogin implements AccessMethod {
   readonly name = 'login'
   private readonly node: Services
   private readonly callbackHost: string
   private readonly flow: LoginFlow
-  /** The last rule that a session has met. */
+  /** Caches the last rule that each session satisfied. */
   private readonly met = new WeakMap<Session, AccessRule>()
 
-  /** For every endpoint: with x-piko-endpoint, any service can be reached under any host. */
+  /**
+   * Protects the login cookies. Applies to every endpoint, because x-piko-endpoint lets a client
+   * reach any service through any host.
+   */
   readonly filter: RequestFilter = {
     hide: withoutOwnCookies,
     response: (fields, _status, { request: { caller } }) => {
@@ -70,7 +76,10 @@ export class EndpointLogin implements AccessMethod {
     })
   }
 
-  /** No service responds at the callback host: its service worker could read the codes. */
+  /**
+   * Handles all requests to the callback host. No service may respond there, because its service
+   * worker could read the authorization codes.
+   */
   readonly ownHost = ({ request, clientAddress }: HostRequest): Verdict | Promise<LocalReply> => {
     const { host, target, method } = request
     const { callbackHost } = this
@@ -94,7 +103,8 @@ export class EndpointLogin implements AccessMethod {
     const cookie = sessions.renewal(session, place, nowMs, site.prefix)
     const responseFields =
       cookie === undefined ? undefined : ['Set-Cookie', cookie, 'Cache-Control', 'private']
-    // The filter would hide the cookies too, at the cost of another copy of the request.
+    // Strip the cookies here. The filter would do it too, but at the cost of another copy of the
+    // request.
     const left = withoutOwnCookies(fields)
     const endsAtMs = (usedAtMs: number): number => sessions.endOfUse(session, usedAtMs)
     const fits = (other: AccessRule): boolean => !this.isOutdated(session, other, asked.routeKey)
@@ -119,7 +129,7 @@ export class EndpointLogin implements AccessMethod {
     const query = queryOf(target)
     if (path === HAND_OFF_PATH) return pastWorker(this.flow.handOff(site, query, fields), fields)
     if (!isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
-    // A target has bytes, and the parameter has text.
+    // Convert the decoded query parameter back to the raw bytes that a request target holds.
     const back = Buffer.from(query.get('return') ?? '/').toString('latin1')
     return this.flow.begin(site, back, fields).then((reply) => pastWorker(reply, fields))
   }
@@ -138,7 +148,7 @@ export class EndpointLogin implements AccessMethod {
     return { url: origin + (mount?.prefix ?? ''), key: routeKey, prefix: mount?.prefix }
   }
 
-  /** Whether the rule may ask for a claim that the user has, and that the session has left out. */
+  /** Whether the rule may require a claim that the user has but the session did not store. */
   private isOutdated(session: Session, rule: AccessRule, routeKey: RouteKey): boolean {
     if (rule.claims.length === 0 || this.met.get(session) === rule) return false
     if (unmetCondition(rule.claims, session) !== undefined) {
@@ -156,7 +166,7 @@ export class EndpointLogin implements AccessMethod {
   }
 }
 
-/** The target that follows the URL of the site. */
+/** Returns the request target relative to the site's URL. */
 function targetInSite({ request: { target }, mount }: AccessRequest): string {
   return mount === undefined ? target : below(mount.prefix, target)
 }

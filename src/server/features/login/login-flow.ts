@@ -26,38 +26,44 @@ export const CALLBACK_PATH = '/_piko/callback'
 export const HAND_OFF_PATH = '/_piko/signed-in'
 export const LOGOUT_PATH = '/_piko/logout'
 
-/** What a browser logs in to. */
+/** The site that a browser logs in to: an endpoint or the dashboard. */
 export interface Site {
-  /** From the settings, never from a request alone. No slash at its end. */
+  /**
+   * The base URL, without a trailing slash. Comes from the configuration, never from the request
+   * alone.
+   */
   readonly url: string
-  /** The route key of the endpoint; '' for the admin port. */
+  /** The endpoint's route key, or '' for the admin port. */
   readonly key: string
-  /** The end of `url` under a host with paths. Each path has cookies of its own. */
+  /**
+   * The path prefix at the end of `url`, for a host with path-based routing. Each prefix has
+   * separate cookies.
+   */
   readonly prefix?: string | undefined
 }
 
-/** The options that the logins of both ports have in common. */
+/** The options shared by the proxy and admin logins. */
 export interface SharedOptions {
-  /** The cluster's secret, then those that are accepted, too. */
+  /** The current cluster secret, followed by any others that are still accepted. */
   readonly secrets: readonly string[]
   readonly isRevoked: (session: Session, site: Site) => boolean
   readonly logouts: Logouts
   readonly logger: Logger
-  /** By port and outcome. */
+  /** The login counter, labelled by port and outcome. */
   readonly logins: Family<Counter>
 }
 
 export interface LoginFlowOptions extends SharedOptions {
   readonly port: 'proxy' | 'admin'
   readonly config: LoginConfig
-  /** Precedes CALLBACK_PATH. */
+  /** The base URL to which CALLBACK_PATH is appended. */
   readonly callbackUrl: string
-  /** `auth.leeway` of the port. */
+  /** The port's `auth.leeway`. */
   readonly leewayMs: number
   readonly demandsOf: (site: Site) => Demands
 }
 
-/** The way back to a browser. */
+/** Where to send a browser after login, and which browser that must be. */
 interface Return {
   readonly path: string
   /** The hash of the browser's nonce cookie. */
@@ -71,21 +77,22 @@ type HandOff = Return & { readonly session: Omit<Session, 'renewedAtMs'> }
 const ATTEMPT_MS = 15 * 60_000
 const HAND_OFF_MS = 60_000
 
-/** The path travels in `state`, which providers limit. */
+/** The return path is carried in the OAuth `state` parameter, whose length providers limit. */
 const PATH_MAX = 1_200
-/** Name, value and attributes (RFC 6265 §6.1). */
+/** The size limit for a cookie's name, value and attributes (RFC 6265 §6.1). */
 const COOKIE_BYTES_MAX = 4_096
 
 /**
- * A login without state on any node. Each step may reach another node.
+ * A stateless OIDC authorization code flow. Each step may be handled by a different node.
  *
  *     site                       provider         callback host             site
  *     begin ─── state ─────────▶ form ── code ──▶ callback ── hand-off ───▶ handOff ─▶ the page
  *     sets the nonce cookie                       redeems the code          needs the nonce cookie,
  *                                                                           sets the session cookie
  *
- * The callback host has no cookie. Whoever brings it a stolen code gets a hand-off that only the
- * browser that began can use; whoever sends a victim their own hand-off logs nobody in.
+ * The callback host sets no cookies. An attacker who presents a stolen code gets a hand-off ticket
+ * that only the browser which started the login can use. An attacker who sends a victim their own
+ * ticket logs nobody in.
  */
 export class LoginFlow {
   readonly sessions: Sessions
@@ -93,7 +100,7 @@ export class LoginFlow {
   private readonly provider: Provider
   private readonly attempts: Seal<Attempt>
   private readonly handOffs: Seal<HandOff>
-  /** One for all attempts and tabs of a browser. */
+  /** The nonce cookie, shared by all login attempts and tabs of a browser. */
   private readonly nonce: Cookie
 
   constructor(options: LoginFlowOptions) {
@@ -107,7 +114,10 @@ export class LoginFlow {
     this.nonce = new Cookie(`${port}-nonce`)
   }
 
-  /** The reply to a request without a session: the way to the login that its sender can take. */
+  /**
+   * Responds to a request without a session, directing the client to the login in whatever way it
+   * can follow.
+   */
   challenge(
     site: Site,
     { method, target, fields }: { method: string; target: string; fields: Readonly<Fields> },
@@ -127,17 +137,19 @@ export class LoginFlow {
         fields: { ...page.fields, 'WWW-Authenticate': 'Bearer' },
       }
     }
-    // A service worker may show this as a page. Only then does a browser follow Refresh.
+    // A service worker may display this response as a page. Browsers follow Refresh only in that
+    // case.
     const refresh = method === 'GET' && { Refresh: `0; url=${href}` }
     const json = { error: LOGIN_REQUIRED.error, login_url: loginUrl }
     return { ...LOGIN_REQUIRED, json, fields: { 'Cache-Control': 'no-store', ...refresh } }
   }
 
-  /** Sends the browser to the provider, and later back to `target`. */
+  /** Starts a login: redirects the browser to the provider, to return to `target` afterwards. */
   async begin(site: Site, target: string, fields: Readonly<Fields>): Promise<LocalReply> {
     const sent = this.nonce.read(fields) ?? ''
     const nonce = /^[\w-]{43}$/.test(sent) ? sent : randomText()
-    // After a logout or a revocation the provider must not let the same user in unasked.
+    // After a logout or a revocation, force reauthentication so that the provider does not silently
+    // sign the same user in again.
     const last = this.sessions.find(fields, placeOf(site), Date.now(), site.prefix)
     const isFresh =
       last === undefined
@@ -157,14 +169,15 @@ export class LoginFlow {
     if ('failure' in provided) return this.failurePage(provided, site.url + path)
     const nowMs = Date.now()
     const session = { ...demands.userOf(provided), issuedAtMs: nowMs }
-    // A browser without the revoked cookie began like all others: only now is the user known.
+    // A browser without the revoked cookie started a normal login, so a revocation can only be
+    // checked now that the user is known.
     const askedAtMs = Math.max(provided.authenticatedAtMs ?? nowMs, freshSinceMs ?? 0)
     const wasRevoked = (issuedAtMs: number): boolean =>
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
     if (wasRevoked(askedAtMs) && !wasRevoked(nowMs))
       return this.toProvider({ site, path, browser }, true)
     if (this.sessions.write(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
-      const reason = 'the claims that the rules name do not fit into a cookie'
+      const reason = 'the claims required by the access rules do not fit in a cookie'
       return this.failurePage(shown('refused', reason), site.url + path)
     }
     const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_MS }
@@ -181,7 +194,8 @@ export class LoginFlow {
     if (nowMs > handOff.untilMs) return this.expiredPage(back)
     const nonce = this.nonce.read(fields)
     if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: tryAgain(back) })
-    // Two tabs began at once, and the other's cookie came last. The page begins anew if it must.
+    // Two tabs started a login at once, and the other tab's nonce cookie won. The page restarts the
+    // login if necessary.
     if (hashed(nonce) !== handOff.browser) return redirect(back)
     this.count('done')
     options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
@@ -189,7 +203,9 @@ export class LoginFlow {
     return redirect(back, [cookie, sessions.signedOut.below(site.prefix).clear()])
   }
 
-  /** Ends in a page: a redirect to the site would begin the next login. */
+  /**
+   * Logs out and shows a confirmation page. Redirecting to the site would just start another login.
+   */
   logout(site: Site, fields: Readonly<Fields>): LocalReply {
     if (isOfOtherOrigin(fields, new URL(site.url).origin)) {
       const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
@@ -250,43 +266,44 @@ const FORM_NOT_SENT: BrowserPage = {
 
 const SIGNED_OUT =
   'You are signed out of this site. Other sites and your provider are not affected.'
-const ASKED_BY_OTHER = 'Another site has sent you here. You are not signed out yet.'
+const ASKED_BY_OTHER = 'Another site sent you here. You have not been signed out yet.'
 
 const NO_ATTEMPT: BrowserPage = {
   status: 400,
-  title: 'Sign-in not valid',
-  text: 'This address belongs to no sign-in. Open the site that you want again.',
+  title: 'Invalid sign-in',
+  text: 'This link does not belong to an active sign-in. Open the site again to start over.',
 }
 
 const NO_COOKIE: BrowserPage = {
   status: 400,
   title: 'Sign-in needs cookies',
-  text: 'This browser did not begin the sign-in, or it blocks the cookies of this site.',
+  text: 'This browser did not start the sign-in, or it blocks cookies from this site.',
 }
 
 const FAILURES = {
   unavailable: {
     status: 503,
     title: 'Sign-in not available',
-    text: 'The sign-in provider does not respond as it should. Try again later.',
+    text: 'The sign-in provider is not responding correctly. Try again later.',
   },
   denied: { status: 403, title: 'Sign-in denied', text: 'The provider did not sign you in.' },
   refused: { status: 502, title: 'Sign-in failed', text: 'The sign-in could not be completed.' },
   stale: {
     status: 403,
     title: 'Sign in again',
-    text: 'The provider did not ask who you are. Try again, or sign out at the provider first.',
+    text: 'The provider did not ask you to reauthenticate. Try again, or sign out at the ' +
+      'provider first.',
   },
 } as const satisfies Record<ProviderFailure['failure'], BrowserPage>
 
-/** Names a site in sealed values. */
+/** Returns the string that binds a sealed value to a site. */
 export function placeOf({ url, key }: Site): string {
   return `${url} ${key}`
 }
 
 /**
- * The path to which a login returns. It is always put after the site's URL, so that `//x` and
- * `/\x` remain paths.
+ * Sanitizes the path to return to after login. It is always appended to the site's URL, so `//x`
+ * and `/\x` cannot become open redirects.
  */
 export function returnPath(target: string): string {
   const escaped = target.replace(/[^\x21-\x7e]/g, (sign) =>

@@ -8,7 +8,7 @@ import { EndpointLogin } from './endpoint-login.ts'
 import type { SharedOptions } from './login-flow.ts'
 import { Logouts } from './logouts.ts'
 
-/** Browsers log in at an OpenID provider: to endpoints, and to the dashboard. */
+/** Browser login through an OIDC provider, for endpoints and for the dashboard. */
 export const login = defineFeature({
   build: (node, primary): FeatureParts => {
     const { proxy, admin } = node.config
@@ -29,7 +29,7 @@ export const login = defineFeature({
 
 function sharedOptions(node: NodeServices): SharedOptions {
   const { config, logger, metrics, authentication } = node
-  const help = 'Logins of browsers at the OpenID provider, by port and outcome.'
+  const help = 'Browser logins through the OIDC provider, by port and outcome.'
   return {
     secrets: clusterSecrets(config.cluster),
     logouts: new Logouts(node),

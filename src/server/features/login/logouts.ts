@@ -4,7 +4,7 @@ import { gather, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import { type Session, sessionId } from './sessions.ts'
 
-/** Tells every process of a node that the session with this id is over. */
+/** RPC that notifies every process of a node that the session with this ID has logged out. */
 const LOGGED_OUT_CALL = defineCall<string, null>({
   name: 'logged-out',
   parse: textBody,
@@ -12,13 +12,13 @@ const LOGGED_OUT_CALL = defineCall<string, null>({
   merge: () => null,
 })
 
-/** The latest logouts that a process remembers. */
+/** The maximum number of recent logouts that a process remembers. */
 const REMEMBERED_MAX = 50_000
 
 /**
- * The sessions whose users have logged out. The browser forgets its cookie, but its WebSockets may
- * be open at any node, so all nodes in reach are told. They keep it in memory only: every user can
- * log out again and again, and must not fill the records with it.
+ * Tracks logged-out sessions. The browser deletes its cookie, but may still have WebSockets open on
+ * any node, so all reachable nodes are notified. Logouts are kept in memory only, because any user
+ * could otherwise fill the records by logging out repeatedly.
  */
 export class Logouts {
   private readonly node: Pick<NodeServices, 'calls' | 'table'>

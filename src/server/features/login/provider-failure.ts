@@ -2,23 +2,27 @@ import { OTHER_ISSUER } from '../../../auth/issuer-metadata.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
 import { isObject } from '../../../std/shape.ts'
 
-/** Why the provider gave no result. */
+/** Why a login at the provider failed. */
 export interface ProviderFailure {
   /**
-   * `denied`: it does not let this user in. `refused`: it does not take the code or the client, or
-   * Piko does not take what it says. `stale`: it has not asked a user whom it had to ask.
+   * The kind of failure:
+   *
+   * - `unavailable`: the provider could not be reached, is overloaded, or failed in some other way.
+   * - `denied`: the provider denied this user.
+   * - `refused`: the provider rejected the code or the client, or Piko rejected its response.
+   * - `stale`: the provider did not reauthenticate the user although that was required.
    */
   readonly failure: 'unavailable' | 'denied' | 'refused' | 'stale'
-  /** For the log. It may have internal addresses, and words that anyone can choose. */
+  /** For the log only. May contain internal addresses and attacker-controlled text. */
   readonly reason: string
-  /** What the browser may see of it. */
+  /** The part of the reason that may be shown in the browser. */
   readonly note?: string
 }
 
 const REASON_MAX = 500
 const VALUE_MAX = 150
 
-/** The library's codes for a response that it could read, and does not accept. */
+/** The `openid-client` error codes for a response that was parsed but failed validation. */
 const INVALID = new Set([
   'OAUTH_INVALID_RESPONSE',
   'OAUTH_JSON_ATTRIBUTE_COMPARISON_FAILED',
@@ -27,13 +31,13 @@ const INVALID = new Set([
   'OAUTH_UNSUPPORTED_OPERATION',
 ])
 
-/** The failure that an error of discovery, of a request or of `openid-client` stands for. */
+/** Converts an error from discovery, an HTTP request or `openid-client` to a ProviderFailure. */
 export function failureOf(error: unknown): ProviderFailure {
   const { error: code, error_description: words, cause } = error as Record<string, unknown>
   const said = [code, words].filter((part) => typeof part === 'string').join(': ')
   if (said !== '') return shown(code === 'access_denied' ? 'denied' : 'refused', said)
   if (cause instanceof Error && INVALID.has(errorCode(error) ?? '')) {
-    // Not the whole chain of causes: it may end in a token.
+    // Do not include the whole cause chain, which may contain a token.
     return shown('refused', mismatchIn(cause.cause) ?? cause.message)
   }
   const status = cause instanceof Response ? ` (status ${cause.status})` : ''
@@ -42,13 +46,15 @@ export function failureOf(error: unknown): ProviderFailure {
   return { failure: 'refused', reason, note: 'the provider names another issuer than the settings' }
 }
 
-/** A failure whose reason the browser may see. */
+/** Creates a failure whose reason may be shown in the browser. */
 export function shown(failure: ProviderFailure['failure'], text: string): ProviderFailure {
   const reason = text.slice(0, REASON_MAX)
   return { failure, reason, note: reason }
 }
 
-/** What was expected and found, from the details that the library gives with a comparison. */
+/**
+ * Formats the expected and actual values from the details of a failed `openid-client` comparison.
+ */
 function mismatchIn(details: unknown): string | undefined {
   if (!isObject(details)) return undefined
   const { claim, claims, attribute, body, header, parameters, expected, now, tolerance } = details

@@ -12,7 +12,8 @@ const encoded = (json) => Buffer.from(JSON.stringify(json)).toString('base64url'
 test.each([
   ['a', 'ann'],
   ['b', 'refused'],
-])('configurationOf: for all tenants, a token of a with the tid %s is %s', async (tid, outcome) => {
+])('createClientConfiguration: with a multi-tenant issuer, a token issued by tenant a with ' +
+  'tid %s is %s', async (tid, outcome) => {
   const document = { issuer: `${ENTRA}/{tenantid}/v2.0`, token_endpoint: `${ENTRA}/token` }
   const metadata = await readMetadata(COMMON, async () => JSON.stringify(document), true)
   const configuration = await configurationOf(library, COMMON, metadata, ['piko', {}, () => {}])

@@ -17,40 +17,42 @@ import { isObject } from '../../../std/shape.ts'
 import { isSecureUrl, type LoginConfig } from '../../access/login-settings.ts'
 import { failureOf, type ProviderFailure, shown } from './provider-failure.ts'
 
-/** The claims of a user, from the provider's two sources. */
+/** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {
   readonly idToken: Claims & { readonly sub: string }
-  /** Empty if it was not needed. */
+  /** Empty if the userinfo request was not needed. */
   readonly userinfo: Claims
 }
 
-/** A login at the provider. */
+/** The result of redeeming an authorization code. */
 export interface Redeemed extends ProvidedClaims {
   /**
-   * When the provider last asked the user who they are, by this node's clock. 0 if it can tell and
-   * has not; undefined for a provider that never does.
+   * When the provider last authenticated the user, by this node's clock. 0 if the provider supports
+   * `auth_time` but did not send it; undefined if it does not support it.
    */
   readonly authenticatedAtMs: number | undefined
 }
 
-/** What binds the way to the provider and the way back. */
+/** The values that bind an authorization request to its callback. */
 export interface Challenge {
   readonly verifier: string
-  /** Set if a session at the provider does not suffice: it must ask the user after this time. */
+  /**
+   * Set to force reauthentication: the provider must have authenticated the user after this time.
+   */
   readonly freshSinceMs?: number | undefined
 }
 
 export interface ProviderOptions {
   readonly config: LoginConfig
   readonly redirectUri: string
-  /** Names the settings: `proxy: login`. */
+  /** The settings path to use in error messages, such as `proxy: login`. */
   readonly place: string
-  /** `auth.leeway` of the port. */
+  /** The port's `auth.leeway`. */
   readonly leewayMs: number
   readonly logger: Logger
 }
 
-/** The request with which a browser returns from the provider. */
+/** The callback request with which a browser returns from the provider. */
 export interface Callback {
   readonly query: URLSearchParams
   readonly clientAddress: string
@@ -58,13 +60,19 @@ export interface Callback {
 
 const TIMEOUT_S = 5
 const RESPONSE_BYTES_MAX = 1024 * 1024
-/** Codes that one process redeems at once. */
+/** The maximum number of concurrent code exchanges per process. */
 const REDEEMING_MAX = 100
-/** Each login asks anew, so that nobody is sent to a provider that is down; but not more often. */
+/**
+ * How long discovery results are cached. Kept short, so that users are not redirected to a provider
+ * that is down.
+ */
 const DISCOVERY_MS = 1_000
-/** An ID token comes straight from the provider, so that its times guard little. */
+/**
+ * The minimum clock leeway. An ID token comes straight from the provider, so strict time checks add
+ * little security.
+ */
 const LEEWAY_MIN_MS = 30_000
-/** `iat` and `auth_time` are whole seconds. */
+/** `iat` and `auth_time` have a resolution of one second. */
 const ROUNDING_MS = 1_000
 const SAME_WARNING_MS = 10_000
 
@@ -74,7 +82,10 @@ interface Client {
   readonly metadata: IssuerMetadata
 }
 
-/** Piko as a client of an OpenID provider: the code flow with PKCE. Nothing happens before use. */
+/**
+ * An OIDC client for the authorization code flow with PKCE. It contacts the provider only on first
+ * use.
+ */
 export class Provider {
   private readonly config: LoginConfig
   private readonly redirectUri: string
@@ -86,7 +97,7 @@ export class Provider {
   private discoveredUntilMs = 0
   private readonly redeeming = new FairShares(REDEEMING_MAX)
 
-  /** Throws a TlsError. */
+  /** Throws a TlsError if the TLS files cannot be loaded. */
   constructor({ config, redirectUri, place, leewayMs, logger }: ProviderOptions) {
     this.config = config
     this.redirectUri = redirectUri
@@ -95,7 +106,7 @@ export class Provider {
     this.tls = new ClientTlsFiles(config.tls, `${place}: tls`, logger)
   }
 
-  /** Where a browser logs in. */
+  /** Builds the provider URL at which a browser logs in. */
   async authorizationUrl(
     state: string,
     { verifier, freshSinceMs }: Challenge,
@@ -109,7 +120,8 @@ export class Provider {
         nonce: nonceOf(verifier),
         code_challenge: hash('sha256', verifier, 'base64url'),
         code_challenge_method: 'S256',
-        // Both demand a new login; only max_age makes the ID token prove it (Core §3.1.2.1).
+        // Both parameters force a new login, but only max_age makes the ID token prove it (OIDC
+        // Core §3.1.2.1).
         ...(freshSinceMs !== undefined && { prompt: 'login', max_age: '0' }),
       })
     } catch (error) {
@@ -117,7 +129,10 @@ export class Provider {
     }
   }
 
-  /** Redeems the code in a callback's query. Userinfo is asked if the ID token `lacks` claims. */
+  /**
+   * Exchanges a callback's authorization code for tokens. Also fetches userinfo if `needsUserinfo`
+   * returns true for the ID token.
+   */
   async redeem(
     { query, clientAddress }: Callback,
     { verifier, freshSinceMs }: Challenge,
@@ -136,7 +151,7 @@ export class Provider {
         expectedNonce: nonceOf(verifier),
         expectedState: query.get('state') ?? '',
       })
-      // With a nonce the library insists on an ID token.
+      // The library requires an ID token when a nonce is expected.
       const idToken = tokens.claims() as OpenId.IDToken
       const authenticatedAtMs = authenticationTime(idToken, metadata)
       if (freshSinceMs !== undefined) {
@@ -157,8 +172,9 @@ export class Provider {
   }
 
   /**
-   * Empty if the provider has none for this token: AD FS refuses every token for an API of its own.
-   * The ID token alone then decides, which can only admit to less.
+   * Fetches the userinfo claims, or none if the provider has none for this token. AD FS, for
+   * example, rejects every token issued for one of its APIs. The ID token alone then decides, which
+   * can only reduce access.
    */
   private async userinfo(
     { library, configuration, metadata }: Client,
@@ -173,17 +189,21 @@ export class Provider {
       if (!(cause instanceof Response) || ![400, 401, 403].includes(cause.status)) throw error
       this.warn(
         'login lacks claims',
-        `userinfo refuses the access token with status ${cause.status}`,
+        `the userinfo endpoint rejected the access token with status ${cause.status}`,
       )
       return {}
     }
   }
 
-  /** Core §5.6.2. Entra sends `groups` in this way for a user with more than 200 of them. */
+  /**
+   * Warns about distributed claims (OIDC Core §5.6.2), which are not fetched. Entra sends `groups`
+   * this way for users in more than 200 groups.
+   */
   private warnOfDistributed({ _claim_names: names, sub }: Claims): void {
     if (!isObject(names)) return
     const claims = Object.keys(names).join(', ').slice(0, 100)
-    const reason = `the provider only says where to fetch ${claims}, as with too many groups`
+    const reason = `the provider sent only a reference to ${claims} (distributed claims), as it does for ` +
+      'too many groups'
     this.warn('login lacks claims', reason, { subject: String(sub) })
   }
 
@@ -211,14 +231,15 @@ export class Provider {
     ])
     configuration[library.customFetch] = this.fetch
     configuration.timeout = TIMEOUT_S
-    // oxlint-disable-next-line typescript/no-deprecated -- the settings allow it for localhost
+    // oxlint-disable-next-line typescript/no-deprecated -- HTTP is allowed only for localhost
     if (new URL(issuer).protocol === 'http:') library.allowInsecureRequests(configuration)
     return { library, configuration, metadata }
   }
 
   /**
-   * Basic is the default (RFC 8414 §2). The library would also escape `-`, `_` and `.` in it, which
-   * providers that do not decode take for another client.
+   * Adds client authentication to a token request. HTTP Basic is the default (RFC 8414 §2). The
+   * library's version would also escape `-`, `_` and `.`, which breaks providers that do not decode
+   * the credentials.
    */
   private readonly authenticate: OpenId.ClientAuth = (server, _client, body, headers) => {
     const { clientId, clientSecret } = this.config
@@ -233,7 +254,7 @@ export class Provider {
 
   private readonly fetch: OpenId.CustomFetch = async (address, { method, headers, body }) => {
     const url = new URL(address)
-    if (!isSecureUrl(url)) throw new Error(`the provider names ${url.origin}, which has no TLS`)
+    if (!isSecureUrl(url)) throw new Error(`the provider refers to ${url.origin}, which does not use TLS`)
     const response = await sendRequest({
       url,
       tls: this.tls.current,
@@ -249,12 +270,12 @@ export class Provider {
     return new Response(bytes.length === 0 ? null : bytes, { status, headers: fields })
   }
 
-  private failed(failed: ProviderFailure): ProviderFailure {
-    const { failure, reason } = failed
+  private failed(result: ProviderFailure): ProviderFailure {
+    const { failure, reason } = result
     if (this.warnings.isNew(failure, performance.now())) {
       this.logger.warn('login failed', { issuer: this.config.issuer, failure, reason })
     }
-    return failed
+    return result
   }
 
   private warn(message: string, reason: string, more: Readonly<Record<string, string>> = {}): void {
@@ -263,7 +284,11 @@ export class Provider {
   }
 }
 
-/** The library fills in the tenant of a token only for metadata that it has discovered itself. */
+/**
+ * Builds the `openid-client` configuration. For a multi-tenant issuer this has to go through
+ * `discovery`, because the library only substitutes a token's tenant into metadata that it
+ * discovered itself.
+ */
 export async function configurationOf(
   library: typeof OpenId,
   issuer: string,
@@ -277,12 +302,13 @@ export async function configurationOf(
   return library.discovery(new URL(issuer), ...client, known)
 }
 
-const NO_AUTH_TIME = 'the provider sends no auth_time, so it may not have asked the user again'
+const NO_AUTH_TIME = 'the provider does not send auth_time, so it may not have reauthenticated the user'
 
 /**
- * The age of the login is the difference of two times of the provider, so its clock does not
- * matter. A provider that lists `auth_time` sends it with `max_age`: if it has not, somebody took
- * that out of the URL. To demand it of the others would lock out all who have logged out.
+ * Returns when the user authenticated. The login's age is the difference between two provider
+ * timestamps, so clock skew does not matter. A provider that advertises `auth_time` sends it when
+ * `max_age` is set, so its absence means that someone removed `max_age` from the URL. Requiring it
+ * from other providers would lock out everyone who has logged out.
  */
 function authenticationTime(
   { iat, auth_time: authTime }: OpenId.IDToken,
@@ -298,7 +324,9 @@ function stale(authenticatedAtMs: number, sinceMs: number): ProviderFailure {
   return shown('stale', `auth_time of the ID token: expected ${expected}, found ${found}`)
 }
 
-/** Binds the ID token to the attempt, also at a provider that ignores PKCE. */
+/**
+ * Derives the OIDC nonce, which binds the ID token to this login even if the provider ignores PKCE.
+ */
 function nonceOf(verifier: string): string {
   return hash('sha256', `nonce ${verifier}`, 'base64url')
 }

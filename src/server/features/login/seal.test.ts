@@ -4,7 +4,7 @@ import { Seal } from './seal.ts'
 
 const seal = new Seal(['secret'], ['session', 'proxy'])
 
-test('Seal: a value opens at its place and for its purpose only', () => {
+test('Seal: a value decrypts only with the same site ID and purpose', () => {
   const text = seal.close({ subject: 'alice' }, 'here')
   expect(new Seal(['secret'], ['session', 'proxy']).open(text, 'here')).toEqual({
     subject: 'alice',
@@ -16,7 +16,7 @@ test('Seal: a value opens at its place and for its purpose only', () => {
   }
 })
 
-test('Seal: while a secret is replaced, values of the old and the new one open', () => {
+test('Seal: during secret rotation, values sealed with the old or the new secret both decrypt', () => {
   const [old, learning, writing, done] = [['a'], ['a', 'b'], ['b', 'a'], ['b']].map(
     (secrets) => new Seal(secrets, []),
   )
@@ -26,7 +26,7 @@ test('Seal: while a secret is replaced, values of the old and the new one open',
   expect(done.open(old.close(1, ''), '')).toBeUndefined()
 })
 
-test('Seal: no other text opens', () => {
+test('Seal: rejects any string that it did not produce', () => {
   const text = seal.close('value', '')
   fc.assert(
     fc.property(fc.nat(text.length), fc.nat(text.length), fc.string(), (at, count, put) => {

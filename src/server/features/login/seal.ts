@@ -5,22 +5,24 @@ const SALT_BYTES = 16
 const TAG_BYTES = 16
 const CIPHER = 'aes-256-gcm'
 
-/** Each value has a key of its own, so the nonce can be fixed. */
+/** Each value is encrypted with a unique key, so a fixed nonce is safe. */
 const NONCE = Buffer.alloc(12)
 
 /**
- * Encrypts values that browsers hold for the cluster, so that no node keeps state.
+ * Encrypts and authenticates values that browsers store on the cluster's behalf, so that nodes stay
+ * stateless.
  *
- *     base64url( salt (16) │ JSON, by AES-256-GCM │ tag (16) )
+ *     base64url( salt (16) │ JSON encrypted with AES-256-GCM │ tag (16) )
  *
- * A value opens only with the purpose and the place that it was sealed for. Anyone can make a node
- * seal values without end, more than random nonces allow under one key (NIST SP 800-38D §8.3):
- * hence the salt, from which the key of a value follows.
+ * A value can only be decrypted with the same purpose and site ID that it was sealed with. Anyone
+ * can make a node seal an unlimited number of values, more than random nonces safely allow under
+ * one key (NIST SP 800-38D §8.3). Each value therefore gets its own key, derived from a random
+ * salt.
  */
 export class Seal<Value> {
   private readonly keys: readonly Buffer[]
 
-  /** It seals with the first of `secrets`, and opens with any. */
+  /** Encrypts with the first of `secrets`, and decrypts with any of them. */
   constructor(secrets: readonly string[], purpose: readonly string[]) {
     const info = createHmac('sha256', 'piko login').update(JSON.stringify(purpose)).digest()
     this.keys = secrets.map((secret) =>
@@ -35,7 +37,9 @@ export class Seal<Value> {
     return Buffer.concat([salt, ...encrypted, cipher.getAuthTag()]).toString('base64url')
   }
 
-  /** Undefined for every text that `close` did not return for this place. */
+  /**
+   * Decrypts a value. Returns undefined unless `seal` produced this string for the same site ID.
+   */
   open(text: string, place: string): Value | undefined {
     const bytes = Buffer.from(text, 'base64url')
     if (bytes.length <= SALT_BYTES + TAG_BYTES || bytes.toString('base64url') !== text) {
@@ -50,7 +54,7 @@ export class Seal<Value> {
         decipher.final()
         return JSON.parse(json.toString()) as Value
       } catch {
-        // Another key may fit.
+        // Try the next key.
       }
     }
     return undefined

@@ -21,7 +21,7 @@ const userOf = (idToken, userinfo, ...rules: string[][]) =>
     userinfo,
   })
 
-test('Sessions: use moves the idle end, but not the end of the lifetime', () => {
+test('Sessions: activity extends the idle timeout but not the absolute lifetime', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   let fields = sent(sessions.write(SESSION, 'here', 0))
   expect(sessions.renewal(sessions.find(fields, 'here', 99), 'here', 99)).toBeUndefined()
@@ -33,7 +33,7 @@ test('Sessions: use moves the idle end, but not the end of the lifetime', () => 
   expect(sessions.find(fields, 'here', 2_500)).toBeUndefined()
 })
 
-test('Sessions: a cookie that was opened before is valid at its place and whole only', () => {
+test('Sessions: a cached cookie is valid only for its own site and only if it matches in full', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   const [name, line] = sent(sessions.write(SESSION, 'here', 0))
   expect(sessions.find([name, line], 'here', 0)).toBeDefined()
@@ -41,7 +41,7 @@ test('Sessions: a cookie that was opened before is valid at its place and whole 
   expect(sessions.find([name, line.replace('=', '=A')], 'here', 0)).toBeUndefined()
 })
 
-test('Sessions: those of another port, provider or client are none', () => {
+test('Sessions: rejects sessions from another port, provider or client', () => {
   const [, line] = sent(new Sessions('proxy', CONFIG, ['secret']).write(SESSION, '', 0))
   for (const [port, more] of [
     ['admin'],
@@ -53,7 +53,7 @@ test('Sessions: those of another port, provider or client are none', () => {
   }
 })
 
-test('Sessions: a bounded number stays decrypted, and the others are valid still', () => {
+test('Sessions: the decryption cache is bounded, and evicted sessions remain valid', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   const all = Array.from({ length: OPENED_MAX + 1 }, () => sent(sessions.write(SESSION, '', 0)))
   for (const fields of all) sessions.find(fields, '', 0)
@@ -61,7 +61,7 @@ test('Sessions: a bounded number stays decrypted, and the others are valid still
   expect(sessions.find(all[0], '', 0)).toBeDefined()
 })
 
-test('Demands: the cookie of a user of 200 groups is small, also if a rule names them all', () => {
+test('ClaimRequirements: the cookie stays small for a user in 200 groups, even if a rule lists them all', () => {
   const groups = Array.from({ length: 200 }, () => randomUUID())
   expect(userOf({ groups }, {}, [`groups: ${groups[199]}`]).groups).toEqual([groups[199]])
   const user = userOf(
@@ -75,7 +75,7 @@ test('Demands: the cookie of a user of 200 groups is small, also if a rule names
   expect(cookie.length).toBeLessThan(1_000)
 })
 
-test('Demands: a session holds no claim that no rule names', () => {
+test('ClaimRequirements: a session stores only the claims that a rule refers to', () => {
   const user = userOf({ name: 'Alice', team: ['a', 'b'] }, { level: 3 }, ['team: b', 'level: 3'])
   expect(user.claims).toEqual({ team: ['b'], level: ['3'] })
 })
@@ -86,13 +86,13 @@ test.each([
   [{ email: 'a@x' }, {}, undefined],
   [{ email: 'a@x', email_verified: 'false' }, {}, undefined],
   [{ email: 'a@x' }, { email: 'b@x', email_verified: true }, 'b@x'],
-])('Demands: of %j and %j the email is %s', (idToken, userinfo, email) => {
+])('ClaimRequirements: given the claims %j and %j, the email is %s', (idToken, userinfo, email) => {
   const user = userOf(idToken, userinfo, ['email: a@x'])
   expect(user.email).toBe(email)
   expect(meets(user, 'email: a@x')).toBe(email === 'a@x')
 })
 
-test('Demands: a session keeps the value by which it meets a nested claim or a domain', () => {
+test('ClaimRequirements: a session keeps the value that satisfies a nested claim or a domain condition', () => {
   const idToken = { realm_access: { roles: ['a', 'b'] }, upn: 'Ann@Corp.test' }
   const pairs = ['realm_access/roles: b', 'upn: *@corp.test']
   const user = userOf(idToken, {}, pairs)
@@ -110,12 +110,12 @@ test.each([
   [{ name: 'Ann' }, [], { nameClaim: 'upn' }, true],
   [{ name: 'Ann' }, [], { groupsClaim: 'groups' }, true],
   [{}, [], {}, true],
-])('Demands: %j, the rule %j and %j need userinfo: %s', (idToken, claims, settings, isNeeded) => {
+])('ClaimRequirements: with %j, the rule %j and %j, userinfo is needed: %s', (idToken, claims, settings, isNeeded) => {
   const demands = new Demands([{ claims }], { ...USUAL, ...settings })
   expect(demands.areMissingIn({ sub: 'ann', ...idToken })).toBe(isNeeded)
 })
 
-test("Sessions: a connection's own traffic and the browser's requests delay the idle end", () => {
+test('Sessions: traffic on a connection and other browser requests both extend its idle timeout', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   const session = sessions.find(sent(sessions.write(SESSION, '', 0)), '', 0)
   expect([0, 700, 2_000].map((ms) => sessions.endOfUse(session, ms))).toEqual([1_000, 1_700, 2_500])

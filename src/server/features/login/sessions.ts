@@ -5,7 +5,7 @@ import { Cookie } from '../../access/cookies.ts'
 import { Seal } from './seal.ts'
 import type { User } from './user.ts'
 
-/** A login as the browser's cookie holds it. Times are milliseconds since 1970. */
+/** A login session as stored in the browser's cookie. Times are Unix time in ms. */
 export interface Session extends User {
   readonly issuedAtMs: number
   readonly renewedAtMs: number
@@ -17,36 +17,50 @@ interface Opened {
   readonly session: Session
 }
 
-/** Cookies that one process keeps decrypted: at most 4 KiB each, twice. */
+/**
+ * The number of decrypted cookies cached per process. Each entry holds up to 4 KiB twice: encrypted
+ * and decrypted.
+ */
 export const OPENED_MAX = 4_096
 
-/** A cookie is renewed when this part of the idle timeout has passed, or this time. */
+/**
+ * A cookie is renewed after this fraction of the idle timeout or this interval, whichever is
+ * shorter.
+ */
 const RENEWAL_PART = 0.1
 const RENEWAL_MS = 300_000
 
-/** The end of the tag: as good as random, and much shorter to hash than the cookie. */
+/**
+ * The cache key is the cookie's last characters. They are part of the auth tag, so they are
+ * effectively random, and much cheaper to hash than the whole cookie.
+ */
 const KEY_LENGTH = 12
 
-/** Names a session over all its renewals. */
+/** Returns an ID for a session that stays the same across renewals. */
 export function sessionId({ issuedAtMs, subject }: Session): string {
   return `${issuedAtMs} ${subject}`
 }
 
-/** The session cookies of one port. A session is valid at the place that it was made for only. */
+/**
+ * Manages one port's session cookies. A session is valid only for the site that it was issued for.
+ */
 export class Sessions {
   readonly cookie: Cookie
   /**
-   * Set from a logout until the next login. A response in flight may bring the session's
-   * cookie back, but not take this one away.
+   * A cookie that is set from logout until the next login. An in-flight response may restore the
+   * session cookie, but cannot remove this one.
    */
   readonly signedOut: Cookie
   private readonly config: LoginConfig
   private readonly seal: Seal<Session>
-  /** Of `cluster.previous_secrets`. Its sessions are renewed at once. */
+  /**
+   * Decrypts cookies sealed with `cluster.previous_secrets`. Those sessions are renewed
+   * immediately.
+   */
   private readonly previous: Seal<Session>
   private readonly ofPrevious = new WeakSet<Session>()
   private readonly opened = new BoundedMap<string, Opened>(OPENED_MAX)
-  /** By `sessionId`: when this process last saw the session renewed. */
+  /** The latest renewal of each session that this process has seen, by `sessionId`. */
   private readonly renewals = new BoundedMap<string, number>(OPENED_MAX)
   private readonly loggedOut: { has(session: Session): boolean }
 
@@ -69,7 +83,9 @@ export class Sessions {
     return this.opened.size
   }
 
-  /** The session of a request, unless it is over. `prefix`: see `Cookie.below`. */
+  /**
+   * Returns the request's session, unless it has expired or logged out. For `prefix`, see `Cookie`.
+   */
   find(fields: Readonly<Fields>, place: string, nowMs: number, prefix = ''): Session | undefined {
     const text = this.cookie.below(prefix).read(fields)
     const signedOut = this.signedOut.below(prefix)
@@ -79,21 +95,24 @@ export class Sessions {
     return nowMs < this.endOf(session) ? session : undefined
   }
 
-  /** When the session of an open connection ends, if that last carried bytes at `usedAtMs`. */
+  /**
+   * Returns when the session of an open connection expires, given that the connection last carried
+   * data at `usedAtMs`.
+   */
   endOfUse(session: Session, usedAtMs: number): number {
     if (this.loggedOut.has(session)) return 0
     const renewedAtMs = Math.max(usedAtMs, this.renewals.get(sessionId(session)) ?? 0)
     return this.endOf({ issuedAtMs: session.issuedAtMs, renewedAtMs })
   }
 
-  /** The value of Set-Cookie for a session that is used now. */
+  /** Returns the Set-Cookie value for a session that is renewed now. */
   write(session: Omit<Session, 'renewedAtMs'>, place: string, nowMs: number, prefix = ''): string {
     const renewed = { ...session, renewedAtMs: nowMs }
     const cookie = this.cookie.below(prefix)
     return cookie.set(this.seal.close(renewed, place), this.endOf(renewed) - nowMs)
   }
 
-  /** As `write`; undefined while the browser's cookie is recent. */
+  /** Like `write`, but returns undefined if the browser's cookie does not need renewing yet. */
   renewal(session: Session, place: string, nowMs: number, prefix = ''): string | undefined {
     const afterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_PART, RENEWAL_MS)
     const isRecent = nowMs - session.renewedAtMs < afterMs && !this.ofPrevious.has(session)
@@ -122,7 +141,7 @@ export class Sessions {
     if (session === undefined) return undefined
     if (current === undefined) this.ofPrevious.add(session)
     this.noteRenewal(session, session.renewedAtMs)
-    // A slice would keep the whole head of its request in memory.
+    // Copy the string, because a slice would keep the whole request head in memory.
     const copy = Buffer.from(text, 'latin1').toString('latin1')
     opened.set(copy.slice(-KEY_LENGTH), { text: copy, place, session })
     return session

@@ -5,25 +5,25 @@ import { type Caller, callerOf, valuesOf } from '../../access/caller.ts'
 import { type ClaimCondition, conditionsOf } from '../../access/rules/claim-conditions.ts'
 import type { ProvidedClaims } from './provider.ts'
 
-/** What a session holds of a caller. */
+/** The caller details stored in a session. */
 export interface User extends Caller {
-  /** All of them if they are few; otherwise those that the rules need. */
+  /** All of the user's groups if they fit; otherwise only those that the rules need. */
   readonly groups: readonly string[]
-  /** Of other claims that rules name, the values by which the user meets them. */
+  /** For each other claim that the rules refer to, the user's values that satisfy them. */
   readonly claims: Readonly<Record<string, readonly string[]>>
-  /** The digest of the demands for which the claims were chosen. */
+  /** The digest of the ClaimRequirements for which the stored claims were selected. */
   readonly chosenFor: string
 }
 
-/** With these, a cookie stays well below the 4096 bytes that browsers keep (RFC 6265 §6.1). */
+/** Keeps the cookie well below the 4096 bytes that browsers must support (RFC 6265 §6.1). */
 const GROUPS_BYTES_MAX = 1_024
 
 const ALWAYS_KEPT = new Set(['sub', 'email', 'groups'])
 
-/** An ID token without any of them tells nothing about its user but the subject. */
+/** An ID token with none of these claims has no profile information beyond the subject. */
 const PROFILE_CLAIMS = ['email', 'groups', 'name', 'preferred_username', 'upn', 'unique_name']
 
-/** The claims that the rules of one place ask for. */
+/** The claims that one site's access rules require. */
 export class Demands {
   readonly digest: string
   private readonly conditions: readonly ClaimCondition[]
@@ -32,7 +32,8 @@ export class Demands {
   constructor(rules: readonly { readonly claims: readonly string[] }[], settings: CallerSettings) {
     const { emailClaim, groupsClaim, trustEmail } = settings
     const asked = rules.map(({ claims }) => claims)
-    // Without these settings it is the digest of 0.3.0, whose nodes may serve the same browser.
+    // When these settings are unset, the digest matches that of 0.3.0 nodes, which may serve the
+    // same browser.
     const chosen = [emailClaim, groupsClaim, trustEmail]
     const all = chosen.some(Boolean) ? [asked, chosen] : asked
     this.conditions = asked.flatMap((claims) => conditionsOf(claims))
@@ -41,8 +42,8 @@ export class Demands {
   }
 
   /**
-   * Whether userinfo is needed: the ID token lacks a claim that a rule or a setting names, or the
-   * provider keeps the whole profile out of it (OpenID Connect Core §5.4).
+   * Whether userinfo is needed: the ID token lacks a claim that a rule or setting refers to, or the
+   * provider omits the whole profile from it (OIDC Core §5.4).
    */
   readonly areMissingIn = (idToken: Claims): boolean => {
     const { nameClaim, emailClaim, groupsClaim } = this.settings
@@ -56,13 +57,13 @@ export class Demands {
   userOf({ idToken, userinfo }: ProvidedClaims): User {
     const { conditions, settings } = this
     const caller = callerOf({ ...userinfo, ...idToken }, settings)
-    // A source vouches for its own address only.
+    // Evaluate each source separately, because a source can only verify its own email address.
     const [ofToken, ofUserinfo] = [callerOf(idToken, settings), callerOf(userinfo, settings)]
     const email = ofToken.email ?? ofUserinfo.email
     const claims = new Map<string, string[]>()
     for (const { name, accepts } of conditions) {
       const kept = claims.get(name) ?? []
-      // One value meets a rule, however many the user has.
+      // One matching value is enough to satisfy a rule, however many the user has.
       const value = kept.some(accepts) ? undefined : valuesOf(caller, name).find(accepts)
       claims.set(name, value === undefined ? kept : [...kept, value])
     }
@@ -74,7 +75,7 @@ export class Demands {
       subject: idToken.sub,
       name,
       email,
-      // Revocations try `name` and `email`, too.
+      // Revocations also match on `name` and `email`, so they need not be repeated here.
       aliases: aliases.filter((alias) => alias !== name && alias !== email),
       groups: [groups, groups.filter(isNamed)].find(areFew) ?? claims.get('groups') ?? [],
       claims: Object.fromEntries([...claims].filter(([claim]) => !ALWAYS_KEPT.has(claim))),

@@ -25,7 +25,7 @@ import {
   comparable,
 } from './protected-resource.ts'
 
-/** RFC 6750 §2.1; the case of a scheme has no meaning (RFC 9110 §11.1). */
+/** A bearer token (RFC 6750 §2.1). The scheme is case-insensitive (RFC 9110 §11.1). */
 const BEARER = /^Bearer +(\S+)$/i
 
 const NO_TOKEN = requestError(401, 'access token required')
@@ -34,13 +34,16 @@ const NO_CLAIMS = requestError(403, 'access denied to this caller')
 const NO_ORIGIN = 'the host is not a public host of the endpoint'
 const NO_KEYS = 'the keys of the login provider are unavailable'
 
-/** Admits the access tokens of `proxy.login.issuer`, and tells clients where to get one. */
+/**
+ * The `oauth` access method: accepts access tokens from `proxy.login.issuer`, and tells clients
+ * where to get one.
+ */
 class OAuthMethod implements AccessMethod {
   readonly name = 'oauth'
   private readonly node: NodeServices
   private readonly issuer: string
   private readonly tls: ClientTlsFiles
-  /** Made when a rule first allows `oauth`; from then on the provider's keys are kept loaded. */
+  /** Created when a rule first allows `oauth`. From then on, the provider's JWKS is kept loaded. */
   private verifier: ProviderVerifier | undefined
 
   constructor(node: NodeServices) {
@@ -66,17 +69,21 @@ class OAuthMethod implements AccessMethod {
   }
 
   challenge(asked: AccessRequest, rule: AccessRule): LocalReply {
-    // Without it a page never sees the 401. It opens nothing while all callers need a token.
+    // Answer CORS preflights, or a web page would never see the 401. This is safe as long as every
+    // caller needs a token.
     const needsToken = rule.allow.every((way) => way === 'oauth' || way === 'token')
     if (needsToken && isPreflight(asked.request)) return PREFLIGHT_REPLY
     const isHopeless = this.originOf(asked) === undefined && rule.audiences.length === 0
     const refusal = isHopeless ? requestError(401, NO_ORIGIN) : NO_TOKEN
-    // RFC 6750 §3.1: a token that comes this far is revoked, or of another issuer.
+    // RFC 6750 §3.1: any token that gets here is revoked or from another issuer.
     const error = bearerOf(asked.request) === undefined ? undefined : 'invalid_token'
     return this.resourceOf(asked, rule).challenge(refusal, error)
   }
 
-  /** RFC 6750 §3 demands a challenge. It names no error, or clients would ask for more scopes. */
+  /**
+   * RFC 6750 §3 requires a challenge. It carries no error code, or clients would request more
+   * scopes.
+   */
   denial(asked: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
     return this.resourceOf(asked, rule).challenge(NO_CLAIMS)
   }
@@ -168,17 +175,19 @@ export const oauth = defineFeature({
   }),
 })
 
-/** An access token of the provider. As a grant it permits nothing: rules decide. */
+/**
+ * An access token from the provider. As a Grant it permits nothing, since the access rules decide.
+ */
 interface AccessToken extends Grant {
   readonly caller: Caller
-  /** In the form of `comparable`. */
+  /** Normalized with `normalizeAudience`. */
   readonly audiences: readonly string[]
   readonly scopes: readonly string[]
 }
 
 const NOTHING = { listen: [], connect: [], hosts: [], admin: undefined, tenantId: undefined }
 
-/** Reads the claims of a well-signed token of the provider (RFC 9068 §2.2). */
+/** Validates the claims of a provider token whose signature has been verified (RFC 9068 §2.2). */
 function readAccessToken(
   settings: CallerSettings,
   claims: Claims,
@@ -194,7 +203,7 @@ function readAccessToken(
   if (!isAccessToken(claims, header)) {
     return denied('typ', header['typ'], 'an access token: at+jwt, or a JWT with scope or scp')
   }
-  // RFC 9449 §7.2: a token that is bound to a key is not a bearer token.
+  // RFC 9449 §7.2: a sender-constrained token must not be accepted as a bearer token.
   if ('cnf' in claims) return denied('cnf', claims['cnf'], 'a token that is bound to no key')
   if (subject === undefined || subject === '') return denied('sub', claims['sub'], 'a name')
   return {
@@ -209,13 +218,14 @@ function readAccessToken(
 }
 
 /**
- * The same keys sign ID tokens, logout tokens and others. RFC 9068 §4 tells them apart by the type
- * `at+jwt`, which Keycloak, Entra and Okta do not set by default; their access tokens have scopes.
+ * Whether a JWT is an access token. The same keys also sign ID tokens, logout tokens and others.
+ * RFC 9068 §4 distinguishes access tokens by the type `at+jwt`, but Keycloak, Entra and Okta do not
+ * set it by default; their access tokens are recognized by having scopes.
  */
 function isAccessToken(claims: Claims, { typ = 'jwt' }: Claims): boolean {
   const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : ''
   if (type === 'at+jwt') return true
-  // Keycloak and Cognito name the use in a claim.
+  // Keycloak and Cognito put the token type in a claim.
   const { typ: kind = 'Bearer', token_use: use = 'access' } = claims
   const has = (claim: string): boolean => claim in claims
   const isOther = kind !== 'Bearer' || use !== 'access' || ['at_hash', 'c_hash'].some(has)

@@ -4,16 +4,22 @@ import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { type Mount, RESOURCE_METADATA } from '../../hosts/host-paths.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 
-/** The parameter that names a session of MCP's SSE transport, as the SDKs spell it. */
+/** The session query parameter of MCP's SSE transport, in the spellings that the SDKs use. */
 const SESSION = /^session_?id$/i
 
-/** Where servers take the messages of the stream `/a/sse`: `/a/messages`, `/a/sse/message`. */
+/**
+ * The paths at which servers accept messages for the stream `/a/sse`: `/a/messages`,
+ * `/a/sse/message`.
+ */
 const MESSAGES = /(?:\/sse)?\/messages?\/?$/
 
-/** Clients in browsers read these replies from any origin. They hold nothing private. */
+/** Lets browser clients on any origin read these replies. They contain nothing private. */
 const ANY_ORIGIN = { 'Access-Control-Allow-Origin': '*' }
 
-/** The reply to a CORS preflight. It permits no cookies; `*` does not cover Authorization. */
+/**
+ * The reply to a CORS preflight. It does not allow cookies. Authorization is listed explicitly
+ * because `*` does not cover it.
+ */
 export const PREFLIGHT_REPLY = localReply(204, {
   ...ANY_ORIGIN,
   'Access-Control-Allow-Methods': '*',
@@ -22,24 +28,24 @@ export const PREFLIGHT_REPLY = localReply(204, {
 })
 
 /**
- * The URL that a client asks for, and the rule that guards it.
+ * An OAuth protected resource: the requested URL and the access rule that guards it.
  *
- * A server of MCP's SSE transport is one resource with two URLs. The client gets its token for the
- * stream, and the stream tells it where to post its messages:
+ * An MCP server with the SSE transport is one resource with two URLs. The client gets its token for
+ * the stream, and the stream tells it where to post its messages:
  *
  *     GET  /sse                     the resource
  *     POST /messages?sessionId=…    the same token
  */
 export class ProtectedResource {
-  /** Undefined for a host that no operator gave to the endpoint. */
+  /** Undefined if the request's host is not configured for this endpoint. */
   private readonly origin: string | undefined
   private readonly method: string
-  /** '' for the root. Like the query, it has nothing that a quoted string would have to escape. */
+  /** '' for the root. Like `query`, it is escaped so that it is safe inside a quoted string. */
   private readonly path: string
-  /** '', or it begins with `?`. */
+  /** Either '' or a string that starts with `?`. */
   private readonly query: string
   private readonly rule: AccessRule
-  /** The path of all that the rule covers, as clients write it. */
+  /** The path prefix that the rule covers, as seen by clients. */
   private readonly rulePath: string
 
   constructor(
@@ -60,14 +66,15 @@ export class ProtectedResource {
   }
 
   /**
-   * Whether a token with these audiences, in the form of `comparable`, is for this resource.
-   * `ruleOf` gives the first rule for another target, if that leads to this endpoint.
+   * Whether a token with these normalized audiences is valid for this resource. `findRule` returns
+   * the first rule for another target, provided that it routes to the same endpoint.
    */
   accepts(found: readonly string[], ruleOf: (target: string) => AccessRule | undefined): boolean {
     const { origin, path, query } = this
     if (this.audiences().some((audience) => found.includes(audience))) return true
     if (origin === undefined) return false
-    // A query may choose one of several tenants (RFC 8707 §2), so a token with one opens no other.
+    // A query string may select a tenant (RFC 8707 §2), so a token issued for one query is not
+    // valid for another.
     if (found.includes(comparable(origin + path + query))) return true
     if (!this.isMessage() || !MESSAGES.test(path)) return false
     const target = path.replace(MESSAGES, '/sse')
@@ -77,8 +84,9 @@ export class ProtectedResource {
   }
 
   /**
-   * The audiences that count with any query: this URL, and the URL of all that the rule covers.
-   * Other URLs above this one do not count, since a service may resolve `/mcp/../admin`.
+   * Returns the audiences that are accepted with any query string: this URL, and the URL prefix
+   * that the rule covers. Other ancestor URLs are not accepted, since a service may resolve
+   * `/mcp/../admin`.
    */
   audiences(): string[] {
     const { origin, path, rule } = this
@@ -86,7 +94,9 @@ export class ProtectedResource {
     return [...own, ...rule.audiences].map(comparable)
   }
 
-  /** RFC 9728 §3.2; undefined without an origin. */
+  /**
+   * Returns the protected resource metadata (RFC 9728 §3.2), or undefined if there is no origin.
+   */
   metadata(issuer: string): LocalReply | undefined {
     const { origin, path, query, rule } = this
     if (origin === undefined) return undefined
@@ -105,9 +115,10 @@ export class ProtectedResource {
   }
 
   /**
-   * The refusal with the challenge of RFC 6750 §3 and RFC 9728 §5.1. That of a message names no
-   * metadata, which would have to describe the message's URL (RFC 9728 §3.3). An MCP client then
-   * fetches the metadata of its stream, and so renews the token that it had.
+   * Adds the WWW-Authenticate challenge of RFC 6750 §3 and RFC 9728 §5.1 to a refusal. For an MCP
+   * message, the challenge omits the metadata URL, because that metadata would have to describe the
+   * message's URL (RFC 9728 §3.3). The MCP client then fetches its stream's metadata instead, and
+   * renews the token that it already had.
    */
   challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, query, rule } = this
@@ -121,7 +132,7 @@ export class ProtectedResource {
     })
       .flatMap(([name, value = '']) => (value === '' ? [] : `${name}="${value}"`))
       .join(', ')
-    // A challenge needs one parameter at least.
+    // A challenge needs at least one parameter.
     const challenge = `Bearer ${parameters || 'realm="piko"'}`
     const fields = { ...refusal.fields, 'WWW-Authenticate': challenge }
     return forAnyOrigin({ ...refusal, fields })
@@ -132,7 +143,10 @@ export class ProtectedResource {
     return [...new URLSearchParams(this.query).keys()].some((name) => SESSION.test(name))
   }
 
-  /** Servers drop the query of a stream from the URL for its messages, or repeat it there. */
+  /**
+   * Whether this message's query is compatible with the stream's. Servers either drop the stream's
+   * query from the message URL or repeat it there.
+   */
   private fitsQueryOf(stream: string): boolean {
     const granted = new URLSearchParams(queryOf(stream))
     const isGranted = ([name, value]: [string, string]): boolean =>
@@ -146,7 +160,10 @@ export function forAnyOrigin(reply: LocalReply): LocalReply {
   return { ...reply, fields: { ...reply.fields, ...ANY_ORIGIN, ...exposed } }
 }
 
-/** The target of the resource whose metadata a target names; undefined for other targets. */
+/**
+ * For a metadata request target, returns the target of the resource that it describes. Returns
+ * undefined for any other target.
+ */
 export function describedTarget(target: string): string | undefined {
   if (!target.startsWith(RESOURCE_METADATA)) return undefined
   const rest = target.slice(RESOURCE_METADATA.length)
@@ -154,7 +171,10 @@ export function describedTarget(target: string): string | undefined {
   return rest.startsWith('/') ? rest : undefined
 }
 
-/** An audience without the case of its origin, a default port, and a slash that ends its path. */
+/**
+ * Normalizes an audience for comparison: lowercases the origin, and removes a default port and a
+ * trailing slash.
+ */
 export function comparable(audience: string): string {
   const [, origin, path = '', query = ''] =
     /^(https?:\/\/[\w.:-]+)(\/[^?]*)?(\?.*)?$/is.exec(audience) ?? []
@@ -163,13 +183,13 @@ export function comparable(audience: string): string {
   return plain + path.replace(/\/$/, '') + query
 }
 
-/** With its `?`; '' if it is empty. */
+/** Returns the query string including its `?`, or '' if it is empty. */
 function queryOf(url: string): string {
   const query = url.slice(withoutQuery(url).length)
   return query === '?' ? '' : query
 }
 
-/** Targets arrive as latin1, so a character is a byte. */
+/** Percent-encodes one character. Targets are decoded as latin1, so each character is one byte. */
 function escaped(character: string): string {
   return `%${Buffer.from(character, 'latin1').toString('hex').toUpperCase()}`
 }

@@ -4,10 +4,13 @@ import { Worker } from 'node:worker_threads'
 import { FairQueue } from '../../../auth/fair-queue.ts'
 import { GuessBudget } from './guess-budget.ts'
 
-/** The source of bcryptjs. Constant of a bundle (scripts/bundle-program.ts), which has no files. */
+/**
+ * The bcryptjs source code. Defined only in the bundle (scripts/bundle-program.ts), which cannot
+ * read it from a file.
+ */
 declare const PIKO_BCRYPT: string | undefined
 
-/** Runs after the source of the library. */
+/** The worker thread's script, appended to the library source. */
 const ANSWER = `;
 const { parentPort } = require('node:worker_threads')
 parentPort.on('message', ([password, hash]) =>
@@ -15,15 +18,21 @@ parentPort.on('message', ([password, hash]) =>
 
 export const WAITING_MAX = 64
 
-/** `busy`: too many wait, or the thread failed. `limited`: the client's GuessBudget is spent. */
+/**
+ * `busy`: the queue is full or the thread failed. `limited`: the client has exhausted its
+ * GuessBudget.
+ */
 export type Comparison = 'same' | 'different' | 'busy' | 'limited'
 
 export interface Question {
-  /** As `clientNetwork` names it. */
+  /** The client's network, from `clientNetwork`. */
   readonly client: string
   readonly password: string
   readonly hash: string
-  /** Asked when the client has its turn: whether the password is right without a check. */
+  /**
+   * Called when the request is dequeued. Returns true if the password is already known to be
+   * correct, so that hashing can be skipped.
+   */
   readonly isKnown: () => boolean
 }
 
@@ -32,8 +41,8 @@ interface Check extends Question {
 }
 
 /**
- * Compares passwords with their hashes on one thread of its own, since one check may take seconds.
- * The thread starts with the first check. Clients take turns.
+ * Verifies passwords against bcrypt hashes on a dedicated thread, since one check may take seconds.
+ * The thread starts on first use. Clients are served round-robin.
  */
 export class BcryptThread {
   private readonly waiting = new FairQueue<Check>(WAITING_MAX)
@@ -66,7 +75,7 @@ export class BcryptThread {
     this.thread.postMessage([this.running.password, this.running.hash], [])
   }
 
-  /** Answers the checks that need no thread, up to the first that does. */
+  /** Resolves the queued checks that need no hashing, and returns the first one that does. */
   private nextToHash(nowMs: number): Check | undefined {
     for (let check = this.waiting.next(); check !== undefined; check = this.waiting.next()) {
       if (this.guesses.isSpent(check.client, nowMs)) check.done('limited')

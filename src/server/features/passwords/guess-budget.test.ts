@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { CLIENTS_MAX, GuessBudget, SAVED_MS } from './guess-budget.ts'
 
-test.each([5, 100, 400])('GuessBudget: guesses of %i ms get a tenth of the time', (checkMs) => {
+test.each([5, 100, 400])('GuessBudget: wrong guesses that take %i ms each are limited to a tenth of the time', (checkMs) => {
   const budget = new GuessBudget()
   let checkedMs = 0
   for (let nowMs = 0; nowMs < 600_000; nowMs += checkMs) {
@@ -14,7 +14,7 @@ test.each([5, 100, 400])('GuessBudget: guesses of %i ms get a tenth of the time'
   expect(checkedMs).toBeLessThanOrEqual(60_000 + SAVED_MS + checkMs)
 })
 
-test('GuessBudget: a user may mistype twice, however slow the hash is', () => {
+test('GuessBudget: a user may mistype twice, no matter how slow the hash is', () => {
   const budget = new GuessBudget()
   const spent = [1, 2, 3].map(() => {
     budget.charge('a', 20_000, 0)
@@ -23,7 +23,7 @@ test('GuessBudget: a user may mistype twice, however slow the hash is', () => {
   expect(spent).toEqual([false, false, true])
 })
 
-test('GuessBudget: beyond its size it forgets the client that guessed longest ago', () => {
+test('GuessBudget: when full, evicts the client that guessed least recently', () => {
   const budget = new GuessBudget()
   for (let i = 0; i < 3; i++) budget.charge('first', SAVED_MS, 0)
   for (let i = 1; i < CLIENTS_MAX; i++) budget.charge(`c${i}`, 1, 0)

@@ -8,7 +8,7 @@ import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
 const thread = new BcryptThread((error) => expect.fail(error.message))
 const hashes = parseUsers(`${HTPASSWD.bob}\n${HTPASSWD.ann}`).hashes ?? new Map()
 
-test('only the password of that user is the same', async () => {
+test("accepts only the user's own password", async () => {
   const users = new UserList(hashes, thread)
   expect(await users.check('ann', 'pass:wört', 'a')).toBe('same')
   expect(await users.check('ann', 'pass:wort', 'a')).toBe('different')
@@ -17,7 +17,7 @@ test('only the password of that user is the same', async () => {
   expect(await users.check('nobody', 'secret', 'a')).toBe('different')
 })
 
-test('a password is checked once, also when many requests bring it together', async () => {
+test('hashes a password once, even if many requests present it concurrently', async () => {
   const users = new UserList(hashes, thread)
   const first = users.check('bob', 'secret', 'a')
   expect(users.check('bob', 'secret', 'a')).toBe(first)
@@ -29,7 +29,7 @@ test.each([
   ['an address', () => '203.0.113.9'],
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
   ['a client whose proxy names its ports', (i) => `203.0.113.10:${1_024 + i}`],
-])('%s that guesses fills the queue, and keeps no other out', async (_name, addressOf) => {
+])('%s that guesses passwords fills the queue but does not lock out other clients', async (_name, addressOf) => {
   const users = new UserList(hashes, thread)
   const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
   const guesses = Promise.all(Array.from({ length: 2 * WAITING_MAX }, guess))
@@ -52,20 +52,20 @@ async function remembering() {
   return { own, users, limit, guess }
 }
 
-test('a limited client cannot tell a remembered password from a wrong one', async () => {
+test('a rate-limited client cannot distinguish a cached password from a wrong one', async () => {
   const { users, limit } = await remembering()
   limit('stranger')
   expect(await users.check('bob', 'secret', 'stranger')).toBe('limited')
 })
 
-test('a client that meets a full queue cannot tell a remembered password either', async () => {
+test('a client that hits a full queue cannot distinguish a cached password from a wrong one', async () => {
   const { users, guess } = await remembering()
   const guesses = guess('bob', 'stranger', WAITING_MAX + 1)
   expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
   await guesses
 })
 
-test.each(['stranger', 'nat'])('guesses from %s do not find a check that waits', async (from) => {
+test.each(['stranger', 'nat'])('guesses from %s cannot detect a queued check of the correct password', async (from) => {
   const { users, limit, guess } = await remembering()
   const login = users.check('ann', 'pass:wört', 'nat')
   limit(from)
@@ -74,7 +74,7 @@ test.each(['stranger', 'nat'])('guesses from %s do not find a check that waits',
   expect([await login, await guesses]).toEqual(['same', ['limited']])
 })
 
-test('a user stays admitted at a limited address until it guesses for that user', async () => {
+test("a user stays authenticated at a rate-limited address until that address guesses the user's password", async () => {
   const { users, limit, guess } = await remembering()
   await users.check('bob', 'secret', 'home')
   limit('nat')
@@ -88,7 +88,7 @@ test('a user stays admitted at a limited address until it guesses for that user'
   expect(users.check('bob', 'secret', 'home')).toBe('same')
 })
 
-test('further clients of a user need no hash, and the first is forgotten at last', async () => {
+test('additional clients of a user need no hashing, and the oldest client is eventually evicted', async () => {
   const { own, users } = await remembering()
   const posted = vi.spyOn(own.thread, 'postMessage')
   for (let i = 1; i < USER_CLIENTS_MAX; i++) await users.check('bob', 'secret', `c${i}`)

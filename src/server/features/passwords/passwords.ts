@@ -16,13 +16,19 @@ import type { AccessRule } from '../../access/rules/settings.ts'
 import { defineFeature } from '../feature.ts'
 import { BcryptThread, type Comparison } from './bcrypt-thread.ts'
 
-/** RFC 7617 §2.1. Browsers show no realm, and keep a password for one origin. */
+/**
+ * The Basic auth challenge (RFC 7617 §2.1). The realm is fixed, since browsers do not show it and
+ * cache a password per origin.
+ */
 const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } as const
 
-/** It counts towards a ban, like a bad token. */
+/** Counts towards a ban, like an invalid token. */
 const WRONG = { ...DENIALS['invalid-token'], error: 'wrong user or password', fields: CHALLENGE }
 const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
-/** It counts towards a ban too: refusals come at once, so a flood of them fills the event loop. */
+/**
+ * Also counts towards a ban. These rejections are immediate, so a flood of them could saturate the
+ * event loop.
+ */
 const LIMITED = {
   ...DENIALS['invalid-token'],
   status: 429,
@@ -32,15 +38,21 @@ const LIMITED = {
 const REFUSALS = { different: WRONG, busy: BUSY, limited: LIMITED } as const
 const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
-/** bcrypt reads 72 bytes of a password, and htpasswd takes 255 for it and for the name. */
+/**
+ * Basic credentials, with a length limit. bcrypt uses 72 bytes of a password, and htpasswd allows
+ * 255 each for the password and the name.
+ */
 const BASIC = /^basic +([a-z0-9+/]{1,1024}={0,2})$/i
 
-/** `basic`: admits the users of a rule's `users_file` (RFC 7617), and follows changes of it. */
+/**
+ * The `basic` access method (RFC 7617): authenticates the users in a rule's `users_file`, and
+ * reloads the file when it changes.
+ */
 class Passwords implements AccessMethod {
   readonly name = 'basic'
   private readonly logger: Logger
   private readonly thread: BcryptThread
-  /** By path; undefined for a file that cannot be read. */
+  /** The user lists by file path. Undefined for a file that cannot be read. */
   private lists = new Map<string, UserList | undefined>()
   private readonly files = new FileWatch(() => this.read([...this.lists.keys()]))
 
@@ -83,7 +95,7 @@ class Passwords implements AccessMethod {
     const { hashes, mistakes } = readUsersFile(path)
     const [reason] = mistakes
     const about = { reason, mistakes: mistakes.length }
-    if (reason !== undefined) this.logger.error('users of users_file are not admitted', about)
+    if (reason !== undefined) this.logger.error('users_file has errors; the affected users are denied', about)
     return hashes && new UserList(hashes, this.thread)
   }
 }
@@ -94,34 +106,39 @@ export const passwords = defineFeature({
   }),
 })
 
-/** The clients that are remembered for one user. */
+/** The maximum number of authenticated clients cached per user. */
 export const USER_CLIENTS_MAX = 1_000
-/** The different wrong passwords for a user that a remembered client may send. */
+/** How many distinct wrong passwords a cached client may send for a user before it is evicted. */
 export const MISSES_MAX = 3
 
-/** The password of a user that was last accepted. */
+/** A user's most recently accepted password. */
 interface Accepted {
   readonly key: string
-  /** The clients that have shown it, oldest first, with the digests of their misses since. */
+  /**
+   * The clients that have presented this password, oldest first, each with the digests of the wrong
+   * passwords that it has sent since.
+   */
   readonly clients: Map<string, string[]>
 }
 
 /**
- * The users of one version of a file. A client's later requests cost a digest, not a check.
+ * The users in one version of a users file. After a successful bcrypt check, a client's later
+ * requests only cost a fast digest.
  *
- * A digest tells right from wrong at no cost, so only a client that has shown the user's password
- * gets its answer from one at once, and only until it guesses. All others need a turn on the
- * thread, which compares nothing for a client that it refuses.
+ * The digest would be a cheap password oracle, so the fast path is only open to a client that has
+ * already presented the user's password, and only until it starts guessing. All other clients queue
+ * for the bcrypt thread, which performs no comparison for a client that it rejects.
  */
 export class UserList {
   private readonly hashes: ReadonlyMap<string, string>
   private readonly thread: Pick<BcryptThread, 'compare'>
   private readonly salt = randomBytes(16).toString('base64')
-  /** By user. */
+  /** Keyed by user name. */
   private readonly accepted = new Map<string, Accepted>()
   /**
-   * By user and client. A page that loads sends the same password many times at once. Only the
-   * latest check is shared, or guesses could search for a right password that waits.
+   * In-flight checks by user and client, shared because a page load sends the same password many
+   * times at once. Only the latest check is shared; otherwise guesses could probe for a correct
+   * password that is still queued.
    */
   private readonly checks = new Map<string, { key: string; outcome: Promise<Comparison> }>()
 
@@ -134,7 +151,7 @@ export class UserList {
     const key = digest('sha256', `${this.salt}${user}:${password}`, 'base64')
     const client = clientNetwork(address)
     if (this.recalls(user, key, client)) return 'same'
-    // An unknown user takes as long as a known one, so that nobody can probe for names.
+    // Hash even for an unknown user, so that timing does not reveal which user names exist.
     const [first] = this.hashes.values()
     const hash = this.hashes.get(user) ?? first
     if (hash === undefined) return 'different'
@@ -153,7 +170,9 @@ export class UserList {
     return outcome
   }
 
-  /** Whether the client has shown this password before. Another one counts as a miss. */
+  /**
+   * Whether the client has presented this password before. A different password counts as a miss.
+   */
   private recalls(user: string, key: string, client: string): boolean {
     const accepted = this.accepted.get(user)
     const misses = accepted?.clients.get(client)

@@ -27,13 +27,15 @@ import type { Written } from '../../records/record-backend.ts'
 import type { NodeServices } from '../feature.ts'
 import { PORT } from './port-record.ts'
 
-/** How long the number of a port that has ended is not given out: its clients may come back. */
+/**
+ * The cooldown before a closed port's number is reused, since its old clients may still reconnect.
+ */
 export const REST_MS = 3_600_000
 
 const DURATION_MAX_MS = 366 * DAY_MS
 const NETWORKS_MAX = 100
 
-/** How many numbers an opening tries, when other operators take them at the same time. */
+/** How many port numbers to try if other operators are allocating them concurrently. */
 const OPEN_TRIES = 8
 
 interface PortSource {
@@ -42,19 +44,19 @@ interface PortSource {
 }
 
 const PLACE = {
-  host: text('The host that clients connect to: by `proxy.public_url`, or that of this node.'),
-  port: integer('The number of the port.'),
-  until: optional(time('When it ends. Missing if it stays until it is closed.')),
+  host: text("The host that clients connect to: the one from `proxy.public_url`, or else this node's."),
+  port: integer('The port number.'),
+  until: optional(time('When the port expires. Omitted if it stays open until it is closed.')),
 }
 
-const portDocument = object('TcpPort', 'A TCP port that leads to an endpoint.', {
+const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.', {
   ...PLACE,
-  endpoint_id: text('The endpoint.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  source: word('`file`: it is in `proxy.tcp_ports` of this node.', ['file', 'api']),
-  networks: list('Who may connect without a token.', text('An address or a network.')),
-  public: flag('Whether everybody may connect without a token.'),
-  cause: optional(text('Why it takes no connections at this node. Else missing.')),
+  endpoint_id: text('The endpoint ID.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  source: word("`file`: configured in this node's `proxy.tcp_ports`. `api`: opened through the API.", ['file', 'api']),
+  networks: list('The client IP allowlist. These clients may connect without a token.', text('An IP address or a CIDR range.')),
+  public: flag('Whether anyone may connect without a token.'),
+  cause: optional(text('Why the port does not accept connections on this node. Omitted if it does.')),
 })
 
 export type PortDocument = ValueOf<typeof portDocument>
@@ -64,10 +66,10 @@ const listPorts = operation({
   method: 'GET',
   path: '/ports',
   scope: 'read',
-  summary: 'The TCP ports, by number.',
+  summary: 'Lists the TCP ports, sorted by number.',
   query: {
-    endpoint: optional(mayBeEmpty(text('Only those of this endpoint.'))),
-    tenant: optional(mayBeEmpty(text('Only those of this tenant.'))),
+    endpoint: optional(mayBeEmpty(text('Only ports of this endpoint.'))),
+    tenant: optional(mayBeEmpty(text('Only ports of this tenant.'))),
   },
   response: object('TcpPorts', 'The TCP ports.', { ports: list('The ports.', portDocument) }),
   respond: (source: PortSource, { query: { endpoint, tenant } }) => ({
@@ -84,17 +86,18 @@ const openPort = operation({
   method: 'POST',
   path: '/endpoints/{id}/ports',
   scope: 'write',
-  summary: 'Opens a port of `proxy.tcp_port_range` for an endpoint, on all nodes.',
+  summary: 'Opens a port from `proxy.tcp_port_range` for an endpoint, on all nodes.',
   description:
-    'Its clients have no token. If the endpoint needs one, the port needs `networks` or ' +
-    '`public`. An endpoint that can have no port is refused with 409.',
+    'TCP clients cannot send a token, so if the endpoint requires one, the port needs ' +
+      '`networks` or `public`. Returns 409 if the endpoint cannot have a port.',
   ...ENDPOINT_PARAMETERS,
-  body: object('NewTcpPort', 'For whom, and for how long.', {
-    for: optional(nonEmpty(text('At most a year: `1h`. Without it, until the port is closed.'))),
+  body: object('NewTcpPort', 'Who may use the port, and for how long.', {
+    for: optional(nonEmpty(text('How long the port stays open, such as `1h`; at most a year. By default it stays open ' +
+      'until it is closed.'))),
     networks: optional(
-      nonEmpty(list('Who may connect.', nonEmpty(text('An address or a network.')))),
+      nonEmpty(list('The client IP allowlist.', nonEmpty(text('An IP address or a CIDR range.')))),
     ),
-    public: optional(flag('Everybody may connect.')),
+    public: optional(flag('Allow anyone to connect.')),
   }),
   auditFields: (body) => ({
     duration: body.for ?? 'unlimited',
@@ -114,7 +117,8 @@ const openPort = operation({
     const cause = whyNoPort(source.node, wanted)
     if (cause !== undefined)
       return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
-    // The earliest time that may be true: neither the port nor the rest is too long by it.
+    // Use the earliest plausible time, so that clock skew can neither extend the port's lifetime
+    // nor cut a cooldown short.
     const nowMs = await records.trustedMs()
     const port = { ...wanted, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
     const taken = await takeNumber(source, port, nowMs)
@@ -135,12 +139,12 @@ const closePort = operation({
   method: 'DELETE',
   path: '/ports/{port}',
   scope: 'write',
-  summary: 'Closes a port of the range.',
-  description: 'Its connections end within 2 s, and its number rests for an hour.',
-  params: { port: text('The number of the port.', { maxLength: 5 }) },
+  summary: 'Closes a port that was opened from `proxy.tcp_port_range`.',
+  description: 'Its connections are closed within 2 s, and its number is not reused for an hour.',
+  params: { port: text('The port number.', { maxLength: 5 }) },
   response: object('TcpPortClosed', 'The port is closed.', WRITTEN),
   respond: async ({ node: { records } }: PortSource, { params: { port } }) => {
-    // Also one whose time is over here: the clock of another node may be behind.
+    // Also delete a port that has expired on this node, since another node's clock may be behind.
     if (records.has(PORT, port)) return records.delete(PORT, port)
     const advice = 'GET /api/v1/ports lists all'
     return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${advice}`)
@@ -150,8 +154,8 @@ const closePort = operation({
 export const PORT_OPERATIONS = [listPorts, openPort, closePort]
 
 /**
- * Tells operators why no client could use a port, as far as this node knows now. It admits
- * nobody: AccessControl decides over each connection.
+ * Returns why no client could use a port, as far as this node currently knows. This is only a
+ * diagnostic for operators: AccessControl still decides on each connection.
  */
 export function whyNoPort(node: NodeServices, port: TcpPort): string | undefined {
   const { tenants, table, accessRules, authentication } = node
@@ -191,8 +195,8 @@ function mistakeOf(
 }
 
 /**
- * Writes the port under the number that has rested longest. So even a clock that is wrong gives out
- * a recent number only when there is no other.
+ * Allocates the port number that has been unused the longest, and writes the record. Even with a
+ * wrong clock, a recently used number is then reused only as a last resort.
  */
 async function takeNumber(
   { node: { records, proxy }, settings }: PortSource,

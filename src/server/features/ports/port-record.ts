@@ -13,8 +13,9 @@ const shape = shaped({
 })
 
 /**
- * A port of the range, under its number. The record outlives `untilMs`, and a deletion is kept for
- * 30 days: so every node knows since when a number rests, also after a restart.
+ * A port allocated from the range, keyed by port number. The record outlives `untilMs`, and its
+ * tombstone is kept for 30 days, so every node knows how long a number has been unused, even after
+ * a restart.
  */
 export const PORT = defineRecordKind<TcpPort>({
   name: 'port',

@@ -7,18 +7,21 @@ import { defineFeature, type NodeServices } from '../feature.ts'
 import { PORT_OPERATIONS, whyNoPort } from './port-operations.ts'
 import { PORT } from './port-record.ts'
 
-/** How often the node looks for ports that have ended. */
+/** How often the node checks for closed or expired ports. */
 const CHECK_MS = 500
 
-/** Operators open TCP ports of the range on any node; each node then listens on them. */
+/**
+ * Lets operators open TCP ports from the range through any node. Every node then listens on them.
+ */
 export const ports = defineFeature({
   operations: PORT_OPERATIONS,
   build: (node, primary) => {
     const { records, events, nodeId, proxy } = node
-    /** The ports that were open at the last look, or since. */
+    /** The ports that were open at the last check or have been opened since. */
     const open = new Map<string, TcpPort>()
     let timer: NodeJS.Timeout | undefined
-    // A port also ends by its time or with its tenant, which every node sees: the oldest tells.
+    // A port also closes when it expires or its tenant is deleted. Every node sees that, but only
+    // the oldest emits the event.
     const reportEnds = (): void => {
       for (const [key, port] of open) {
         if (!hasEnded(port) && records.has(PORT, key)) continue
@@ -34,7 +37,7 @@ export const ports = defineFeature({
       settings: () => (primary?.configuration.inForce ?? node.config).proxy,
       recordHandlers: [
         recordHandler(PORT, (key, record) => {
-          // An import may have any key.
+          // An imported record may have any key.
           if (!/^[1-9]\d{0,4}$/.test(key)) return
           proxy.tcpPorts.set(Number(key), record?.value)
           if (primary && record && !hasEnded(record.value)) open.set(key, record.value)
@@ -49,7 +52,10 @@ export const ports = defineFeature({
   },
 })
 
-/** A port of the range that a later rule has closed is no fault: the operator wanted that. */
+/**
+ * Reports the ports that cannot accept connections. An allocated port that a later access rule has
+ * closed is not a problem, since the operator intended that.
+ */
 function faultsOf(node: NodeServices): Fault[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
     const cause = failure ?? (isFixed ? whyNoPort(node, port) : undefined)
@@ -58,10 +64,10 @@ function faultsOf(node: NodeServices): Fault[] {
     return {
       code: 'port-unavailable',
       subject: String(number),
-      text: `the TCP port ${number} of ${name} takes no connections: ${cause}`,
+      text: `the TCP port ${number} of ${name} does not accept connections: ${cause}`,
       remedy: isFixed
-        ? 'mend the cause, or change proxy.tcp_ports; the node tries again every second'
-        : `mend the cause, or use "piko admin port close ${number}" and open another`,
+        ? 'fix the cause, or change proxy.tcp_ports; the node retries every second'
+        : `fix the cause, or run "piko admin port close ${number}" and open another port`,
     }
   })
 }

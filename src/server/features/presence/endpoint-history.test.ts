@@ -16,7 +16,7 @@ function textOf({ routeKey, firstSeenMs, onlineSinceMs, goneSinceMs }: EndpointR
   return `${routeKey} first ${firstSeenMs / MINUTE} online ${onlineSinceMs / MINUTE}${gone}`
 }
 
-test('EndpointHistory: an endpoint comes, goes and comes back', () => {
+test('EndpointHistory: tracks an endpoint that comes online, goes offline and returns', () => {
   const history = new EndpointHistory(BOUNDS)
   history.changed(SHOP, true, 1 * MINUTE)
   history.changed(SHOP, true, 2 * MINUTE)
@@ -28,7 +28,7 @@ test('EndpointHistory: an endpoint comes, goes and comes back', () => {
   expect(seen(history, 5 * MINUTE)).toEqual(['shop first 1 online 5'])
 })
 
-test('EndpointHistory: an agent that only connects anew was not gone', () => {
+test('EndpointHistory: a quick agent reconnect does not count as going offline', () => {
   const history = new EndpointHistory(BOUNDS)
   history.changed(SHOP, true, 0)
   history.changed(SHOP, false, MINUTE)
@@ -39,7 +39,7 @@ test('EndpointHistory: an agent that only connects anew was not gone', () => {
   expect(history.get(SHOP, 3 * MINUTE)?.onlineSinceMs).toBe(2 * MINUTE + 10_000)
 })
 
-test('EndpointHistory: what is gone is forgotten after a time, and beyond a number', () => {
+test('EndpointHistory: evicts offline endpoints after the retention time and beyond the size limit', () => {
   const history = new EndpointHistory(BOUNDS)
   for (const [minute, name] of ['a', 'b', 'c', 'd'].entries()) {
     history.changed(asRouteKey(name), true, 0)
@@ -52,7 +52,7 @@ test('EndpointHistory: what is gone is forgotten after a time, and beyond a numb
   expect(names(61 * MINUTE + 1)).toEqual(['c', 'd'])
 })
 
-test('EndpointHistory: a node that starts has the history of the others', () => {
+test('EndpointHistory: a starting node gets the history of its peers', () => {
   const old = new EndpointHistory(BOUNDS)
   for (const name of ['shop', 'wiki', 'blog']) old.changed(asRouteKey(name), true, 1 * MINUTE)
   old.changed(asRouteKey('wiki'), false, 2 * MINUTE)
@@ -68,7 +68,7 @@ test('EndpointHistory: a node that starts has the history of the others', () => 
   ])
 })
 
-test('EndpointHistory: a merge changes nothing that this node saw itself', () => {
+test('EndpointHistory: a merge does not override what this node observed itself', () => {
   const history = new EndpointHistory(BOUNDS)
   history.changed(SHOP, true, 3 * MINUTE)
   const late = { routeKey: SHOP, firstSeenMs: 4 * MINUTE, onlineSinceMs: 4 * MINUTE }

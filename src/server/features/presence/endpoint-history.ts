@@ -1,26 +1,26 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 
-/** How long endpoints that are gone are remembered, and how many of them. */
+/** How long offline endpoints are remembered, and the maximum number of them. */
 export interface HistoryBounds {
   readonly rememberMs: number
   readonly goneMax: number
 }
 
-/** An endpoint that has an upstream somewhere, or had one. Times are in milliseconds since 1970. */
+/** An endpoint that has, or recently had, an upstream on some node. Times are Unix time in ms. */
 export interface EndpointRecord {
   readonly routeKey: RouteKey
   readonly firstSeenMs: number
   readonly onlineSinceMs: number
-  /** Undefined while it has an upstream. */
+  /** Undefined while the endpoint has an upstream. */
   readonly goneSinceMs: number | undefined
 }
 
-/** An endpoint that is back within so long was not gone: its agent only connected anew. */
+/** An outage shorter than this counts as an agent reconnect and does not reset `onlineSinceMs`. */
 const GAP_MS = 10_000
 
 /**
- * Since when each endpoint has an upstream, or has none any more. The table of nodes reports each
- * change; a node that starts merges the history of another one.
+ * Tracks when each endpoint came online or went offline. The cluster table reports each change, and
+ * a starting node merges in the history of its peers.
  *
  *     online   shop   first seen May 2, online since May 9
  *     gone     wiki   first seen May 3, gone since today      forgotten after a day
@@ -28,14 +28,14 @@ const GAP_MS = 10_000
 export class EndpointHistory {
   private readonly bounds: HistoryBounds
   private readonly online = new Map<RouteKey, EndpointRecord>()
-  /** The one that went first comes first. */
+  /** Ordered by the time of going offline, oldest first. */
   private gone = new Map<RouteKey, EndpointRecord & { readonly goneSinceMs: number }>()
 
   constructor(bounds: HistoryBounds) {
     this.bounds = bounds
   }
 
-  /** Called whenever an endpoint may have got its first upstream, or lost the last one. */
+  /** Called whenever an endpoint may have gained its first upstream or lost its last one. */
   changed(routeKey: RouteKey, isServed: boolean, nowMs: number): void {
     if (isServed) this.appeared(routeKey, nowMs)
     else this.disappeared(routeKey, nowMs)
@@ -47,7 +47,7 @@ export class EndpointHistory {
     return this.online.get(routeKey) ?? this.gone.get(routeKey)
   }
 
-  /** Endpoints that are online, gone, or both. */
+  /** Yields the endpoints in the given state. */
   *records(state: 'online' | 'gone' | 'all', nowMs: number): Generator<EndpointRecord> {
     this.forget(nowMs)
     if (state !== 'gone') yield* this.online.values()
@@ -55,8 +55,9 @@ export class EndpointHistory {
   }
 
   /**
-   * Adds what another node knows from before this one started. Whether an endpoint is online, each
-   * node knows by itself: one that is not known here yet counts as gone just now.
+   * Merges a peer's history from before this node started. Each node decides for itself whether an
+   * endpoint is online, so an endpoint that is online at the peer but unknown here counts as having
+   * just gone offline.
    */
   merge(records: Iterable<EndpointRecord>, nowMs: number): void {
     for (const record of records) this.learn(record, nowMs)
@@ -75,7 +76,7 @@ export class EndpointHistory {
       this.gone.set(routeKey, { ...known, firstSeenMs, goneSinceMs })
       return
     }
-    // Online there, too: since the earlier of both times.
+    // If the endpoint is online at the peer too, keep the earlier start time.
     const isOnline = record.goneSinceMs === undefined
     const onlineSinceMs = isOnline
       ? Math.min(record.onlineSinceMs, online.onlineSinceMs)
@@ -103,7 +104,10 @@ export class EndpointHistory {
     this.gone.set(routeKey, { ...record, goneSinceMs: nowMs })
   }
 
-  /** Drops endpoints that are gone for too long, and the oldest of too many. */
+  /**
+   * Evicts endpoints that have been offline for too long, and the oldest ones beyond the size
+   * limit.
+   */
   private forget(nowMs: number): void {
     const { rememberMs, goneMax } = this.bounds
     for (const [routeKey, { goneSinceMs }] of this.gone) {

@@ -15,35 +15,36 @@ import {
 import { network, tunnel } from './tunnel-operations.ts'
 
 const summary = {
-  id: text('The name that requests ask for.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  state: word('`online` with a tunnel to an active node.', ['online', 'gone']),
-  tunnels: integer('Its tunnels on all active nodes.'),
-  nodes: list('The active nodes that they lead to.', text('')),
+  id: text('The endpoint ID, which requests use to address it.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  state: word('`online` if the endpoint has a tunnel to an active node.', ['online', 'gone']),
+  tunnels: integer('The number of tunnels across all active nodes.'),
+  nodes: list('The active nodes that have a tunnel for the endpoint.', text('')),
   labels: optional(
-    list('The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0.', text('')),
+    list("The labels of the endpoint's agents, such as `region=eu` (at most 32). Omitted by " +
+      '0.2.0 nodes.', text('')),
   ),
   network: optional(network),
   via: optional(text('For a network service: the endpoint of its network.')),
-  first_seen: time('When the cluster first had a tunnel for it, as far as it remembers.'),
+  first_seen: time('When the cluster first saw a tunnel for the endpoint, as far back as it remembers.'),
   online_since: time(
-    'Since when it has tunnels, or had them last. Gaps of less than 10 s do not count.',
+    'When the endpoint last came online. Outages shorter than 10 s are ignored.',
   ),
-  gone_since: optional(time('Since when it has none.')),
+  gone_since: optional(time('When the endpoint lost its last tunnel.')),
 }
 
-const endpoint = object('Endpoint', 'A name that requests ask for.', summary)
+const endpoint = object('Endpoint', 'An endpoint: a name that requests are routed by.', summary)
 
-const endpoints = object('Endpoints', 'Some of the endpoints of the cluster.', {
+const endpoints = object('Endpoints', "A page of the cluster's endpoints.", {
   endpoints: list('The endpoints.', endpoint),
-  total: integer('How many endpoints match.'),
-  next: optional(text('The `cursor` of the following endpoints; missing at the end.')),
+  total: integer('The number of matching endpoints.'),
+  next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
 })
 
 const endpointDetail = object('EndpointDetail', 'An endpoint with its tunnels.', {
   ...summary,
-  connected: list('Its tunnels.', tunnel),
-  missing_nodes: list('Nodes that did not respond: their tunnels are missing.', missingNode),
+  connected: list("The endpoint's tunnels.", tunnel),
+  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
 })
 
 export type EndpointDocument = ValueOf<typeof endpoint>
@@ -53,7 +54,7 @@ export type EndpointDetailDocument = ValueOf<typeof endpointDetail>
 const STATES = ['online', 'gone', 'all'] as const
 const ORDERS = ['name', 'tunnels', 'recent'] as const
 
-/** Which endpoints are asked for. */
+/** The filters and paging options of an endpoint search. */
 export interface EndpointSearch {
   readonly q?: string | undefined
   readonly tenant?: string | undefined
@@ -66,9 +67,9 @@ export interface EndpointSearch {
 
 export interface EndpointSource {
   search(search: EndpointSearch): Promise<EndpointsDocument>
-  /** Undefined for an endpoint that has no tunnel and had none lately. */
+  /** Returns undefined if the endpoint has no tunnel and has not had one recently. */
   get(name: EndpointName): Promise<EndpointDetailDocument | undefined>
-  /** Resolves with true when the endpoint is online, with false when `signal` ends before. */
+  /** Resolves with true once the endpoint is online, or with false if `signal` aborts first. */
   online(name: EndpointName, signal: AbortSignal): Promise<boolean>
 }
 
@@ -77,13 +78,13 @@ const listEndpoints = operation({
   method: 'GET',
   path: '/endpoints',
   scope: 'read',
-  summary: 'The endpoints of the cluster: those that are online, and those that went.',
+  summary: "Lists the cluster's endpoints, online or recently disconnected.",
   query: {
-    q: optional(mayBeEmpty(text('Part of the name or of a label (`region=eu`), in any case.'))),
+    q: optional(mayBeEmpty(text('A case-insensitive substring of the name or of a label (`region=eu`).'))),
     tenant: optional(mayBeEmpty(text('Only endpoints of this tenant.'))),
     node: optional(mayBeEmpty(text('Only endpoints with a tunnel to this node.'))),
     state: word('Only endpoints in this state.', STATES, 'online'),
-    sort: word('`tunnels`: most tunnels first; `recent`: last come or gone first.', ORDERS, 'name'),
+    sort: word('`tunnels`: most tunnels first; `recent`: most recent state change first.', ORDERS, 'name'),
     limit: pageLimit,
     cursor: pageCursor,
   },
@@ -98,13 +99,13 @@ const getEndpoint = operation({
   method: 'GET',
   path: '/endpoints/{id}',
   scope: 'read',
-  summary: 'One endpoint with all of its tunnels.',
+  summary: 'Returns one endpoint with all of its tunnels.',
   description:
-    'With `wait=online` the response comes when the endpoint has a tunnel, for scripts that ' +
-    'start an agent; after `timeout` it is 504.',
-  params: { id: text('The name of the endpoint.') },
+    'With `wait=online`, the response is delayed until the endpoint has a tunnel, which is ' +
+      'useful in scripts that start an agent. Returns 504 after `timeout`.',
+  params: { id: text('The endpoint ID.') },
   query: {
-    tenant: mayBeEmpty(text('Its tenant.', { default: '' })),
+    tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
     wait: optional(word('What to wait for.', ['online'])),
     timeout: mayBeEmpty(text('How long to wait, at most 10m.', { default: '30s' })),
   },

@@ -19,18 +19,18 @@ import { pageOf, type SortKey } from '../../rpc/page.ts'
 import { HistorySync } from './history-sync.ts'
 import { ENDPOINT_CALL } from './tunnel-view.ts'
 
-/** Endpoints without a tunnel that the API shows. */
+/** The maximum number of offline endpoints that the API lists. */
 const GONE_MAX = 20_000
 
-/** Where an endpoint is connected now. */
+/** The nodes that an endpoint is currently connected to, and its total number of tunnels. */
 interface Presence {
   readonly nodes: readonly ClusterNode[]
   readonly tunnels: number
 }
 
 /**
- * The endpoints of the cluster. Searches read this node's own tables, so that they cost other
- * nodes little; only the tunnels of a single endpoint are asked for.
+ * The admin API's view of the cluster's endpoints. Searches read this node's local tables, so they
+ * put little load on peers. Only the tunnels of a single endpoint are fetched by RPC.
  */
 class EndpointView implements EndpointSource {
   readonly handlers: readonly CallHandler[]
@@ -143,7 +143,10 @@ class EndpointView implements EndpointSource {
     return { nodes, tunnels }
   }
 
-  /** The labels are added last, so that all other facts are of one moment. */
+  /**
+   * Builds the API documents. Labels are fetched last, so that all other properties are a
+   * consistent snapshot.
+   */
   private async documentsOf(records: readonly EndpointRecord[]): Promise<EndpointDocument[]> {
     const facts = records.map((record) => [record.routeKey, this.factsOf(record)] as const)
     const labels = await this.primary.features.endpointLabels?.of(facts.map(([key]) => key))

@@ -7,17 +7,17 @@ import { readPages } from '../../rpc/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
 import { pageOf } from '../../rpc/page.ts'
 
-/** Asks for the page after a cursor, or the first one. */
+/** RPC that fetches the history page after a cursor, or the first page for null. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({
   name: 'endpoint-history',
   parse: (cursor) => textBody(cursor) ?? null,
   merge: 'primary',
 })
 
-/** Records in one response: 5,000 of the longest names stay below the limit of a call. */
+/** The page size. 5,000 records with the longest possible names stay below the RPC size limit. */
 const RECORDS_MAX = 5_000
 
-/** Nodes that are asked: the first of them may have started just now, too. */
+/** How many peers to sync from. More than one, because the first peer may have just started too. */
 const NODES_ASKED = 3
 
 interface HistoryPage {
@@ -32,7 +32,7 @@ export interface HistorySyncOptions {
   readonly logger: Logger
 }
 
-/** Gives a node that starts the history of endpoints that other nodes have. */
+/** Syncs the endpoint history from peers when a node starts. */
 export class HistorySync {
   readonly handler = handler(HISTORY_CALL, (cursor) => this.page(cursor))
   private readonly options: HistorySyncOptions
@@ -42,7 +42,7 @@ export class HistorySync {
     this.options = options
   }
 
-  /** Another node has joined or changed. */
+  /** Called when a peer has joined or changed. */
   met(node: ClusterNode): void {
     const { table } = this.options
     const isReady = node.status === 'reachable' && node.features.has('node-calls')
@@ -62,9 +62,9 @@ export class HistorySync {
         Date.now(),
       )
     } catch (error) {
-      // Another node is asked when it joins, or this one when it is back.
+      // Free the slot, to retry with the next peer that joins or with this one when it returns.
       this.asked.delete(nodeId)
-      logger.debug('no history of endpoints', { 'node-id': nodeId, reason: describeError(error) })
+      logger.debug('endpoint history not synced', { 'node-id': nodeId, reason: describeError(error) })
     }
   }
 

@@ -14,64 +14,68 @@ import {
   type ValueOf,
 } from '../../admin/api/schema.ts'
 
-const agent = object('Agent', 'What an agent or SDK program tells of itself.', {
-  name: text('Its name, by default that of its host; empty if it told none.'),
-  version: text('Its version.'),
-  platform: text('Operating system and processor.'),
-  listener_id: text('The same for all tunnels of one listener, also after it connected anew.'),
-  labels: table('Labels from its configuration.', text('')),
+const agent = object('Agent', 'The information that an agent or SDK program announces about itself.', {
+  name: text('The agent name, which defaults to its host name. Empty if none was announced.'),
+  version: text("The agent's version."),
+  platform: text('The operating system and CPU architecture.'),
+  listener_id: text('The listener ID. It is shared by all tunnels of a listener and survives reconnects.'),
+  labels: table("The labels from the agent's configuration.", text('')),
 })
 
-export const network = object('Network', 'Marks a network, whose agents dial targets.', {
+export const network = object('Network', 'Present if the endpoint is a network, whose agents connect to requested targets.', {
   allow: optional(
     list(
-      'The entries of the allow-list, only in the detail of an endpoint. Missing if an agent ' +
-        'withholds them, does not respond, or is of 0.3.0.',
+      'The allowlist entries. Only included in endpoint details, and omitted if an agent ' +
+        'withholds them, does not respond, or runs 0.3.0.',
       text(''),
     ),
   ),
 })
 
-export const tunnel = object('Tunnel', 'A connection of a listener to a node.', {
-  id: text('Names the tunnel in requests to the API, on every node.'),
-  node_id: text('The node that it leads to.'),
-  endpoint_id: text('The endpoint that it serves.'),
-  tenant_id: text('The tenant of the endpoint; empty outside of tenants.'),
+export const tunnel = object('Tunnel', 'A connection from a listener to a node.', {
+  id: text('The tunnel ID, valid in API requests to any node.'),
+  node_id: text('The node that the tunnel is connected to.'),
+  endpoint_id: text('The endpoint that the tunnel serves.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
   remote_addr: text(
-    'The address that the agent connected from; behind a trusted proxy, with port 0.',
+    'The address that the agent connected from. Behind a trusted proxy, the port is 0.',
   ),
   agent: optional(agent),
   network: optional(network),
-  tcp_only: optional(flag('Its service is no web server. Else missing.')),
-  connected_at: time('Since when it is connected.'),
-  last_request_at: optional(time('When it got its last request; missing before the first one.')),
+  tcp_only: optional(flag('True if the service is not an HTTP server. Omitted otherwise.')),
+  connected_at: time('When the tunnel connected.'),
+  last_request_at: optional(time('When the tunnel received its last request. Omitted if it has had none.')),
   rtt_ms: optional(
-    number('Round trip time between node and agent, smoothed; missing in the first second.'),
+    number('The smoothed round-trip time between the node and the agent. Omitted during the first ' +
+      'second.'),
   ),
-  in_flight: integer('Requests and connections on it now.'),
-  requests: integer('Requests and connections that it got so far.'),
-  declined: integer('Those among them that the agent could not hand to its service.'),
-  received_bytes: integer('Bytes from the agent.'),
-  sent_bytes: integer('Bytes to the agent.'),
+  in_flight: integer('The number of requests and connections in flight.'),
+  requests: integer('The total number of requests and connections received.'),
+  declined: integer('How many of those the agent could not pass to its service.'),
+  received_bytes: integer('Bytes received from the agent.'),
+  sent_bytes: integer('Bytes sent to the agent.'),
   token_expires_at: optional(
-    time('When its token expires. The agent renews it before; missing without an end.'),
+    time("When the tunnel's token expires. The agent renews it beforehand. Omitted if it never " +
+      'expires.'),
   ),
-  moving: flag('The agent replaces it, or was asked to, and finishes its requests here.'),
+  moving: flag('Whether the tunnel is draining: the agent is replacing it, or has been asked to, while ' +
+    'in-flight requests finish.'),
   silent: optional(
-    flag('The agent does not respond: it gets no requests, and those on it wait. Else missing.'),
+    flag('True if the agent is unresponsive: the tunnel gets no new requests, and in-flight ' +
+      'ones are stalled. Omitted otherwise.'),
   ),
 })
 
-const tunnels = object('Tunnels', 'Some of the tunnels of the cluster, sorted by endpoint.', {
+const tunnels = object('Tunnels', "A page of the cluster's tunnels, sorted by endpoint.", {
   tunnels: list('The tunnels.', tunnel),
-  total: integer('How many tunnels match, on all nodes that responded.'),
-  next: optional(text('The `cursor` of the following tunnels; missing at the end.')),
-  missing_nodes: list('Nodes that did not respond: their tunnels are missing.', missingNode),
+  total: integer('The number of matching tunnels on all nodes that responded.'),
+  next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
+  missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
 })
 
-const disconnected = object('Disconnected', 'The tunnel was asked to move.', {
-  id: text('The tunnel.'),
-  in_flight: integer('Requests on it, which finish before it closes.'),
+const disconnected = object('Disconnected', 'The agent has been asked to reconnect.', {
+  id: text('The tunnel ID.'),
+  in_flight: integer('The number of in-flight requests, which finish before the tunnel closes.'),
 })
 
 export type AgentDocument = ValueOf<typeof agent>
@@ -79,7 +83,7 @@ export type TunnelDocument = ValueOf<typeof tunnel>
 export type TunnelsDocument = ValueOf<typeof tunnels>
 export type DisconnectedDocument = ValueOf<typeof disconnected>
 
-/** Which tunnels are asked for. */
+/** The filters and paging options of a tunnel search. */
 export interface TunnelSearch {
   readonly endpoint?: string | undefined
   readonly tenant?: string | undefined
@@ -91,9 +95,9 @@ export interface TunnelSearch {
 
 export interface TunnelSource {
   search(search: TunnelSearch): Promise<TunnelsDocument>
-  /** Undefined when no node has the tunnel. */
+  /** Returns undefined if no node has the tunnel. */
   get(id: string): Promise<TunnelDocument | undefined>
-  /** Asks the listener to open another tunnel, and closes this one when it is idle. */
+  /** Asks the listener to open a new tunnel, and closes this one once it is idle. */
   disconnect(id: string): Promise<DisconnectedDocument | undefined>
 }
 
@@ -102,11 +106,12 @@ const listTunnels = operation({
   method: 'GET',
   path: '/tunnels',
   scope: 'read',
-  summary: 'The tunnels of all nodes, with what is known of their agents.',
+  summary: 'Lists the tunnels of all nodes, with details of their agents.',
   query: {
     q: optional(
       mayBeEmpty(
-        text('Part of the name, the address, a label (`region=eu`) or the endpoint; any case.'),
+        text('A case-insensitive substring of the agent name, the address, a label ' +
+          '(`region=eu`) or the endpoint.'),
       ),
     ),
     endpoint: optional(mayBeEmpty(text('Only tunnels of this endpoint.'))),
@@ -119,14 +124,14 @@ const listTunnels = operation({
   respond: async (source: TunnelSource, { query }) => source.search(query),
 })
 
-const params = { id: text('The id of a tunnel.') }
+const params = { id: text('The tunnel ID.') }
 
 const getTunnel = operation({
   id: 'getTunnel',
   method: 'GET',
   path: '/tunnels/{id}',
   scope: 'read',
-  summary: 'One tunnel.',
+  summary: 'Returns one tunnel.',
   params,
   response: tunnel,
   respond: async (source: TunnelSource, { params: { id } }) =>
@@ -138,10 +143,11 @@ const disconnectTunnel = operation({
   method: 'POST',
   path: '/tunnels/{id}/disconnect',
   scope: 'write',
-  summary: 'Asks an agent to give up a tunnel.',
+  summary: 'Asks an agent to replace a tunnel.',
   description:
-    'The agent opens its next tunnel first, to another node where there is one; requests in ' +
-    'flight finish, and none fails. To keep an agent away, revoke its token or block its endpoint.',
+    'The agent first opens a new tunnel, to a different node if there is one. In-flight ' +
+      'requests finish, and none fail. To keep an agent from reconnecting, revoke its token or ' +
+      'block its endpoint.',
   params,
   response: disconnected,
   respond: async (source: TunnelSource, { params: { id } }) =>

@@ -34,7 +34,7 @@ const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
   }),
 })
 
-/** Asks for the tunnels with a route key. */
+/** RPC that fetches a node's tunnels for a route key. */
 export const ENDPOINT_CALL = defineCall<string, readonly TunnelDocument[]>({
   name: 'endpoint-tunnels',
   parse: textBody,
@@ -54,21 +54,24 @@ const DISCONNECT_CALL = defineCall<string, DisconnectedDocument | undefined>({
   merge: (results) => results.find(Boolean),
 })
 
-/** Between the id of the node and that of the tunnel on it. */
+/** Separates the node ID from the node-local tunnel ID. */
 const SEPARATOR = '.'
 
-/** Each node cuts its own page at the cursor, so all need one order, whatever their release. */
+/**
+ * Each node applies the cursor itself, so all nodes must use the same sort order, whatever their
+ * release.
+ */
 const ORDER = { compareTexts: compareCodeUnits }
 
-/** The matches among the tunnels of one node. */
+/** The search results from one node. */
 interface LocalSearch {
   readonly tunnels: readonly TunnelDocument[]
   readonly total: number
 }
 
 /**
- * The tunnels of all nodes. Each node knows its own; the others ask it, so that nothing about
- * tunnels has to be gossiped.
+ * The admin API's view of the tunnels of all nodes. Each node knows only its local tunnels and is
+ * queried by RPC, so no tunnel details have to be gossiped.
  */
 class TunnelView implements TunnelSource {
   readonly handlers = [
@@ -106,7 +109,7 @@ class TunnelView implements TunnelSource {
     return this.ask(id, DISCONNECT_CALL)
   }
 
-  /** Calls the node that has the tunnel; undefined when there is none. */
+  /** Calls the node that has the tunnel. Returns undefined if that node is not reachable. */
   private async ask<Result>(id: string, call: Call<string, Result>): Promise<Result | undefined> {
     const { calls, table } = this.node
     const nodeId = id.slice(0, Math.max(0, id.lastIndexOf(SEPARATOR)))
@@ -114,7 +117,10 @@ class TunnelView implements TunnelSource {
     return calls.call(nodeId, call, id)
   }
 
-  /** Only what is on the page becomes a document: a node may have thousands of tunnels. */
+  /**
+   * Searches the local tunnels. Builds documents only for the requested page, since a node may have
+   * thousands of tunnels.
+   */
   private searchHere(search: TunnelSearch): LocalSearch {
     const q = search.q?.toLowerCase()
     const matching = Array.from(this.node.upstream.tunnels.all()).filter(
@@ -126,7 +132,7 @@ class TunnelView implements TunnelSource {
     const { items } = pageOf(matching, {
       ...search,
       ...ORDER,
-      // One more than the limit, from which the caller sees that there are further ones.
+      // Return one extra item, so that the caller can tell whether there is a next page.
       limit: search.limit + 1,
       keyOf: (tunnel) => sortKey(endpointIdOf(tunnel), this.idOf(tunnel)),
     })
@@ -140,7 +146,7 @@ class TunnelView implements TunnelSource {
       .map(async (tunnel) => {
         const document = this.documentOf(tunnel)
         if (tunnel.routeKey !== routeKey) return document
-        // The agent is asked each time, so its list is never stale here.
+        // Query the agent every time, so that the allowlist is never stale.
         const { allow } = (await askNetwork(tunnel, { wantsList: true, services: [] })) ?? {}
         return allow === undefined ? document : Object.assign(document, { network: { allow } })
       })
@@ -207,7 +213,7 @@ function agentOf({ agent }: Tunnel): NonNullable<TunnelDocument['agent']> {
   return { name, version, platform, listener_id: listenerId, labels: Object.fromEntries(labels) }
 }
 
-/** The texts that a search looks at. */
+/** Returns the strings that a search matches against. */
 function textsOf(tunnel: Tunnel): string[] {
   const { agent, remoteAddress } = tunnel
   const labels = Array.from(agent.labels, ([name, value]) => `${name}=${value}`)

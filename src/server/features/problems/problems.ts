@@ -8,22 +8,22 @@ import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
 import { PROBLEM_CODES, reportOf } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
-/** How often the node looks for problems that began or ended. */
+/** How often the node checks for raised or cleared problems. */
 const TICK_MS = 1_000
 
-const problem = object('Problem', 'Something that is wrong with a node now.', {
-  node_id: text('The node.'),
-  code: text('The kind of problem, such as `disk-unwritable`. Later releases add codes.'),
-  subject: text('Tells problems of one code apart, such as the name of a rule; mostly empty.'),
-  text: text('What is wrong. The wording may change.'),
-  remedy: text('What an operator can do.'),
-  since: time('When the node noticed it, by its own clock.'),
+const problem = object('Problem', 'A current problem on a node.', {
+  node_id: text('The node ID.'),
+  code: text('The kind of problem, such as `disk-unwritable`. Later releases may add codes.'),
+  subject: text('Distinguishes problems with the same code, for example by rule name. Usually empty.'),
+  text: text('A description of the problem. The wording may change.'),
+  remedy: text('How an operator can fix the problem.'),
+  since: time('When the node detected the problem, by its own clock.'),
 })
 
-const problemList = object('Problems', 'What is wrong with the cluster now.', {
-  problems: list('The problems of all nodes, those of the responding one first.', problem),
+const problemList = object('Problems', "The cluster's current problems.", {
+  problems: list('The problems of all nodes, starting with those of the responding node.', problem),
   missing_nodes: list(
-    'Nodes whose problems are not known: they do not respond, or run a release before 0.4.0.',
+    'Nodes whose problems are unknown, because they did not respond or are older than 0.4.0.',
     missingNode,
   ),
 })
@@ -42,11 +42,11 @@ const listProblems = operation({
   method: 'GET',
   path: '/problems',
   scope: 'read',
-  summary: 'What is wrong with the nodes now, and what to do.',
-  description: 'All is well only if both lists are empty.',
+  summary: 'Lists the current problems of all nodes, and how to fix them.',
+  description: 'The cluster is healthy only if both lists are empty.',
   response: problemList,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
-    // Unreachable nodes too: the response names them as missing.
+    // Include unreachable nodes, so that the response lists them as missing.
     const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
     const parts = await Promise.all(nodes.map(async ({ id }) => ask(calls, id)))
     return {
@@ -56,7 +56,7 @@ const listProblems = operation({
   },
 })
 
-/** Shows the node's list of problems in the API, a metric, the log and events. */
+/** Exposes the node's problems through the admin API, a metric, the log and events. */
 export const problems = definePrimaryFeature({
   operations: [listProblems],
   build: ({ nodeId, table, calls, events, logger, metrics }, primary) => {
@@ -77,7 +77,8 @@ export const problems = definePrimaryFeature({
         events.emit({ type: 'problem.raised', subject: nodeId, data: { ...data } })
       }
     }
-    // A node that still joins, or that leaves, lacks peers and stores by design.
+    // Report only while serving, since a node that is joining or leaving is expected to lack peers
+    // and stores.
     let isServing = false
     const stop = SYSTEM_TIMERS.every(TICK_MS, () => isServing && tell())
     return {
@@ -99,7 +100,7 @@ const parseReport = shaped({
   since: 'text',
 })
 
-/** The part of one node. Never rejects. */
+/** Fetches one node's problems. Never rejects. */
 async function ask(calls: Calls, id: string): Promise<ProblemsDocument> {
   const missing = (error: string) => ({ problems: [], missing_nodes: [{ id, error }] })
   try {

@@ -18,7 +18,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
 import { RevokedConnections } from './revoked-connections.ts'
 
-/** Tokens that were issued until `sinceMs` are refused; the key is that of `revocationKey`. */
+/** Rejects matching tokens that were issued up to `sinceMs`. Keyed by `revocationKey`. */
 const REVOCATION = defineRecordKind({
   name: 'revocation',
   parse: shaped({ sinceMs: 'integer' }),
@@ -26,10 +26,10 @@ const REVOCATION = defineRecordKind({
   takesAccessAway: true,
 })
 
-const revocation = object('Revocation', 'Tokens that no node accepts any more.', {
-  id: text('Names the revocation: `sub:device-1`, or `acme/sub:device-1` for a tenant.'),
-  since: time('Since when they are revoked. Tokens of a subject that were issued later are valid.'),
-  expires_at: optional(time('When the revocation ends; missing without an end.')),
+const revocation = object('Revocation', 'A revocation of one or more tokens, enforced by all nodes.', {
+  id: text('The revocation ID: `sub:device-1`, or `acme/sub:device-1` within a tenant.'),
+  since: time('When the tokens were revoked. Tokens issued to the subject after this time are valid.'),
+  expires_at: optional(time('When the revocation expires. Omitted if it never does.')),
 })
 
 const revocationList = object('Revocations', 'The revoked tokens.', {
@@ -37,30 +37,31 @@ const revocationList = object('Revocations', 'The revoked tokens.', {
 })
 
 const revoked = object('Revoked', 'The tokens are revoked.', {
-  id: text('Names the revocation, to take it back.'),
-  tunnels: integer('How many tunnels it has ended.'),
-  tcp_connections: integer('How many TCP connections of clients it has ended.'),
-  websockets: integer('How many WebSockets and other upgrades of clients it has ended.'),
-  streams: integer('How many streamed responses and uploads of clients it has ended.'),
+  id: text('The revocation ID, which is needed to undo it.'),
+  tunnels: integer('The number of tunnels closed.'),
+  tcp_connections: integer('The number of client TCP connections closed.'),
+  websockets: integer('The number of client WebSockets and other upgraded connections closed.'),
+  streams: integer('The number of streaming responses and uploads aborted.'),
   ...WRITTEN,
 })
 
 const restored = object('Restored', 'The tokens are valid again.', WRITTEN)
 
-const request = object('RevokeRequest', 'Which tokens: either `jti` or `sub`.', {
-  jti: optional(nonEmpty(text('The id of one token (claim `jti`).', { maxLength: 255 }))),
+const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` or `sub`.', {
+  jti: optional(nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 }))),
   sub: optional(
     nonEmpty(
-      text('All tokens and sessions of this subject (claim `sub`), address or name until now.', {
+      text('Revokes all tokens and sessions issued so far to this subject (`sub` claim), email ' +
+        'address or name.', {
         maxLength: 255,
       }),
     ),
   ),
   tenant: optional(
-    nonEmpty(text('Only tokens of this tenant; by default of all.', { maxLength: 64 })),
+    nonEmpty(text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 })),
   ),
   expires_at: optional(
-    time('When the last of the tokens expires: the revocation is forgotten then.'),
+    time('When the last of the tokens expires. The revocation is deleted at that time.'),
   ),
 })
 
@@ -76,7 +77,7 @@ const listRevocations = operation({
   method: 'GET',
   path: '/tokens/revocations',
   scope: 'read',
-  summary: 'The revoked tokens.',
+  summary: 'Lists the token revocations.',
   response: revocationList,
   respond: ({ records }: Source) => ({
     revocations: records.list(REVOCATION).map(({ key, value, expiresAtMs }) => ({
@@ -94,8 +95,8 @@ const revokeTokens = operation({
   scope: 'write',
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
-    'Within 2 s all nodes refuse them at every port, and end the tunnels, TCP connections, ' +
-    'WebSockets and streamed responses that were opened with them.',
+    'Within 2 s, all nodes reject the tokens on every port, and close the tunnels, TCP ' +
+      'connections, WebSockets and streaming responses that were opened with them.',
   body: request,
   auditFields: ({ jti, sub, tenant }) => ({
     ...(jti !== undefined && { 'revoked-jti': jti }),
@@ -118,7 +119,8 @@ const revokeTokens = operation({
     const claim = jti === undefined ? 'sub' : 'jti'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenant(tenantId)
     const id = revocationKey({ claim, value, tenantId })
-    // An expired token is valid for the leeway, so its revocation has to last for that, too.
+    // An expired token is still accepted during the leeway, so the revocation must last that much
+    // longer.
     const untilMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
     const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, untilMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
@@ -132,8 +134,8 @@ const restoreTokens = operation({
   method: 'DELETE',
   path: '/tokens/revocations/{id}',
   scope: 'write',
-  summary: 'Takes back a revocation.',
-  params: { id: text('The id of the revocation.') },
+  summary: 'Undoes a revocation.',
+  params: { id: text('The revocation ID.') },
   response: restored,
   respond: async ({ records }: Source, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
@@ -141,7 +143,10 @@ const restoreTokens = operation({
       : records.delete(REVOCATION, id),
 })
 
-/** Operators revoke tokens on any node; each node then refuses them, and ends what they opened. */
+/**
+ * Lets operators revoke tokens through any node. Every node then rejects them and closes the
+ * connections that were opened with them.
+ */
 export const revocations = defineFeature({
   operations: [listRevocations, revokeTokens, restoreTokens],
   build: (node) => {

@@ -6,7 +6,10 @@ import { defineCall, handler, textBody } from '../../rpc/call.ts'
 import { type MissingNode, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 
-/** How many of each kind a revocation has ended, by the names of the API. */
+/**
+ * The number of connections of each kind that a revocation has closed, using the API's property
+ * names.
+ */
 export interface Ended {
   tunnels: number
   tcp_connections: number
@@ -14,34 +17,40 @@ export interface Ended {
   streams: number
 }
 
-/** Asks what the revocation with this id has ended on a node. One of 0.3.0 has no `streams`. */
+/**
+ * RPC that returns what the revocation with this ID has closed on a node. 0.3.0 nodes omit
+ * `streams`.
+ */
 const ENDED_CALL = defineCall<string, Partial<Ended>>({
   name: 'revocation-ended',
   parse: textBody,
   merge: sum,
 })
 
-/** Counts are asked for right after their revocation, so the latest ones suffice. */
+/** Counts are queried right after their revocation, so only the most recent need to be kept. */
 const COUNTS_MAX = 1_000
 
 const BY_SUB = 'it runs an earlier release, which compares an address with the claim sub only'
 
 const COUNTED_AS = { tcp: 'tcp_connections', websocket: 'websockets', request: 'streams' } as const
 
-/** Ends what was opened with revoked tokens in this process, and counts it by revocation. */
+/**
+ * Closes this process's connections that were opened with revoked tokens, and counts them per
+ * revocation.
+ */
 export class RevokedConnections {
   readonly handler = handler(ENDED_CALL, (id) => this.counts.get(id) ?? sum([]))
   private readonly node: NodeServices
   private readonly counts = new BoundedMap<string, Ended>(COUNTS_MAX)
-  /** A tunnel stays listed until its connection has closed. */
+  /** Tunnels already counted. A tunnel stays listed until its connection has fully closed. */
   private readonly endedTunnels = new WeakSet<object>()
 
   private readonly review = oncePerMicrotask(() => {
     const { openConnections, upstream, logger } = this.node
     const ended = sum([])
-    // Clients first: the end of a tunnel ends its connections, too.
+    // Handle client connections first, because closing a tunnel also closes the connections on it.
     for (const { check, kind } of openConnections.review()) {
-      // A TLS connection has no token.
+      // A TLS passthrough connection has no token.
       if (kind === 'tls') continue
       const { request, tenantId } = check
       this.count({ grant: request.caller ?? request.grant, tenantId }, COUNTED_AS[kind], ended)
@@ -61,14 +70,17 @@ export class RevokedConnections {
     this.node = node
   }
 
-  /** The revocation is new, or was repeated. */
+  /** Called when a revocation is created or repeated. */
   revoked(id: string): void {
     this.counts.delete(id)
     this.node.openConnections.changed()
     this.review()
   }
 
-  /** What the revocation has ended on all nodes, except those that do not have it yet. */
+  /**
+   * Sums what the revocation has closed on all nodes, except for `unsyncedNodes`, which have not
+   * received it yet.
+   */
   async ofCluster(
     id: string,
     without: readonly MissingNode[],
@@ -93,7 +105,7 @@ export class RevokedConnections {
     return { ended: sum(results), missing }
   }
 
-  /** Counts it if its token is revoked; whether it is. */
+  /** Counts a connection if its token is revoked, and returns whether it is. */
   private count(
     { grant, tenantId }: { readonly grant: Revocable | undefined; readonly tenantId: string },
     kind: keyof Ended,

@@ -43,10 +43,16 @@ import {
 import type { ServiceState, ServiceStates } from './service-states.ts'
 import type { ServiceUpstreams } from './service-upstreams.ts'
 
-/** Each is a key in the gossip of every node that has a tunnel of the network. */
+/**
+ * The maximum number of services per network. Each adds a gossip key on every node that has a
+ * tunnel for the network.
+ */
 const PER_NETWORK_MAX = 1_000
 
-/** How often a creation starts over after a conflict in which no service was made. */
+/**
+ * How many times to attempt a creation when the compare-and-set conflicts but no service was
+ * created.
+ */
 const CREATE_TRIES = 3
 
 export interface ServiceSource {
@@ -58,26 +64,27 @@ export interface ServiceSource {
 const SETTINGS = {
   via: nonEmpty(text('The endpoint of a network agent, in the same tenant.', { maxLength: 255 })),
   target: nonEmpty(text('The host and port that the agent connects to.', { maxLength: 300 })),
-  protocol: word('That of the target. `tcp` takes no HTTP requests.', ['http', 'https', 'tcp']),
+  protocol: word("The target's protocol. A `tcp` service does not accept HTTP requests.", ['http', 'https', 'tcp']),
   host: optional(
     nonEmpty(
       text(
-        'The Host that the target gets: `preserve` (that of the client; the default for `http`), ' +
-          '`rewrite` (`server_name` or the target; the default for `https`), or a host.',
+        "The `Host` header sent to the target: `preserve` (the client's; the default for " +
+          '`http`), `rewrite` (`server_name` or the target; the default for `https`), or a ' +
+          'literal host.',
         { maxLength: 300 },
       ),
     ),
   ),
   server_name: optional(
     nonEmpty(
-      text('For `https`: the name that the certificate must have; by default that of the target.', {
+      text("For `https`: the name to verify the certificate against. Defaults to the target's host.", {
         maxLength: 254,
       }),
     ),
   ),
   root_cas: optional(
     nonEmpty(
-      text('For `https`: the authorities as PEM, in place of those that the agent trusts.', {
+      text("For `https`: the CA certificates to trust, as PEM, instead of the agent's trust store.", {
         maxLength: ROOT_CAS_CHARACTERS_MAX,
       }),
     ),
@@ -87,19 +94,19 @@ const SETTINGS = {
 
 type Settings = MembersOf<typeof SETTINGS>
 
-const service = object('Service', 'An endpoint that leads to a target in a network.', {
-  id: text('The endpoint.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
+const service = object('Service', "An endpoint that forwards to a target in an agent's network.", {
+  id: text('The endpoint ID.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
   ...SETTINGS,
-  state: word('Whether an agent of its network reaches the target.', ['online', 'offline']),
-  cause: optional(text('Why it is offline, or why one of several agents fails. Else missing.')),
-  since: time('When it was made or changed.'),
+  state: word("Whether any of the network's agents can reach the target.", ['online', 'offline']),
+  cause: optional(text('Why the service is offline, or why one of several agents is failing. Omitted otherwise.')),
+  since: time('When the service was created or last changed.'),
 })
 
 export type ServiceDocument = ValueOf<typeof service>
 
-const written = object('ServiceWritten', 'The change is made.', {
-  id: text('The network service.'),
+const written = object('ServiceWritten', 'The result of changing a network service.', {
+  id: text('The ID of the network service.'),
   ...WRITTEN,
 })
 
@@ -108,18 +115,18 @@ const listServices = operation({
   method: 'GET',
   path: '/services',
   scope: 'read',
-  summary: 'The network services, by name.',
-  description: 'Agents dial the targets whose state they do not know from recent use.',
+  summary: 'Lists the network services, sorted by name.',
+  description: 'Agents probe any target whose state they do not know from recent traffic.',
   query: {
-    id: optional(nonEmpty(text('Only those of this name.'))),
-    via: optional(mayBeEmpty(text('Only those of this network.'))),
-    tenant: optional(mayBeEmpty(text('Only those of this tenant.'))),
+    id: optional(nonEmpty(text('Only services with this name.'))),
+    via: optional(mayBeEmpty(text('Only services in this network.'))),
+    tenant: optional(mayBeEmpty(text('Only services of this tenant.'))),
     limit: pageLimit,
     cursor: pageCursor,
   },
-  response: object('Services', 'Some of the network services.', {
+  response: object('Services', 'A page of network services.', {
     services: list('The network services.', service),
-    next: optional(text('The `cursor` of the next page; missing at the end.')),
+    next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   }),
   respond: async (source: ServiceSource, { query: { id, via, tenant, ...page } }) => {
     const matching = source.node.records.list(SERVICE).filter(({ key, value }) => {
@@ -139,11 +146,11 @@ const createService = operation({
   method: 'POST',
   path: '/services',
   scope: 'write',
-  summary: 'Makes a target in the network of an agent an endpoint, on all nodes.',
+  summary: "Exposes a target in an agent's network as an endpoint, on all nodes.",
   description:
-    'The agent need not be connected, and has to allow the target. A name that a network ' +
-    'service or a connected listener has is refused with 409, and so are later listeners of ' +
-    'that name.',
+    'The agent does not have to be connected, but must allow the target. A name already used ' +
+      'by a network service or a connected listener is rejected with 409, as are later ' +
+      'listeners for that name.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),
@@ -173,10 +180,10 @@ const putService = operation({
   method: 'PUT',
   path: '/services/{id}',
   scope: 'write',
-  summary: 'Makes a network service, or replaces it.',
-  description: 'If `via` or `target` changes, its open connections end.',
+  summary: 'Creates or replaces a network service.',
+  description: "If `via` or `target` changes, the service's open connections are closed.",
   ...ENDPOINT_PARAMETERS,
-  body: object('ServiceSettings', 'Where a network service leads.', SETTINGS),
+  body: object('ServiceSettings', 'The target of a network service and how to connect to it.', SETTINGS),
   auditFields: ({ via, target }) => ({ via, target }),
   response: written,
   respond: async (source: ServiceSource, { params: { id }, query: { tenant }, body }) => {
@@ -193,7 +200,7 @@ const deleteService = operation({
   path: '/services/{id}',
   scope: 'write',
   summary: 'Deletes a network service.',
-  description: 'Its open connections end.',
+  description: "The service's open connections are closed.",
   ...ENDPOINT_PARAMETERS,
   response: written,
   respond: async ({ node }: ServiceSource, { params: { id }, query: { tenant } }) => {
@@ -209,7 +216,7 @@ const deleteService = operation({
 
 export const SERVICE_OPERATIONS = [listServices, createService, putService, deleteService]
 
-/** The record for these settings, or why there may be none. */
+/** Validates the settings against the cluster's state, and returns the record or an error. */
 function checked(
   { node: { records, tenants, table }, upstreams }: ServiceSource,
   { id, tenant }: EndpointName,
@@ -231,12 +238,12 @@ function checked(
   if (table.networkOf.get(routeKey) !== network && upstreams.countOf(network) >= PER_NETWORK_MAX) {
     return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
   }
-  // An older node would ignore `host`, and take an https service for offline.
+  // An older node would ignore `host`, and would treat an https service as offline.
   const older = needsHttp(value) ? olderNodeError(table, 'services', 'https and host') : undefined
   return older ?? value
 }
 
-/** A text says what is wrong with the settings. */
+/** Converts the settings to a record, or returns a validation error message. */
 function serviceOf(settings: Settings): Service | string {
   const { via, protocol, host, server_name: name, root_cas: pem } = settings
   const skips = settings.insecure_skip_verify === true
@@ -268,7 +275,10 @@ function serviceOf(settings: Settings): Service | string {
   }
 }
 
-/** Undefined if a block is no certificate: every reader of the API would see a private key. */
+/**
+ * Normalizes PEM certificates. Returns undefined if any block is not a certificate, since a private
+ * key would be visible to every API reader.
+ */
 function certificatesOf(pem: string): string | undefined {
   const blocks = pem.split(/(?=-----BEGIN )/).filter((part) => part.startsWith('-----BEGIN '))
   try {

@@ -4,26 +4,27 @@ import { shaped } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 
-/** One target in the network of an agent, as an endpoint. */
+/** A network service: one target in an agent's network, exposed as an endpoint. */
 export interface Service {
-  /** The endpoint of the network, in the tenant of the service. Read it with `viaOf`. */
+  /** The network's endpoint ID, in the service's tenant. Read it with `getNetworkId`. */
   readonly via: string
   /** `host:port`. */
   readonly target: string
-  /** `http`, `https` or `tcp`. Any word of a later release is treated as `tcp`. */
+  /** `http`, `https` or `tcp`. An unknown value from a newer release is treated as `tcp`. */
   readonly protocol: string
-  /** `preserve`, `rewrite`, or the Host that the target gets. See `hostOf`. */
+  /** `preserve`, `rewrite`, or a literal Host header for the target. See `getHostSetting`. */
   readonly host?: string | undefined
   readonly serverName?: string | undefined
-  /** PEM. */
+  /** The trusted CA certificates, as PEM. */
   readonly rootCas?: string | undefined
   readonly insecureSkipVerify?: boolean | undefined
   readonly sinceMs: number
 }
 
 /**
- * Follows `via` in a service with `https`. A node of 0.3.0 would send its requests without TLS. No
- * endpoint id has a control character, so such a node finds no network and sends nothing.
+ * Appended to `via` for `https` services, because a 0.3.0 node would otherwise send their requests
+ * without TLS. No endpoint ID contains a control character, so such a node finds no network and
+ * sends nothing.
  */
 export const HTTPS_MARK = '\u001e'
 
@@ -35,12 +36,17 @@ export function protocolOf({ protocol }: Service): 'http' | 'https' | 'tcp' {
   return protocol === 'http' || protocol === 'https' ? protocol : 'tcp'
 }
 
-/** A server with TLS knows the name of its certificate, and hardly that of the endpoint. */
+/**
+ * Returns the effective `host` setting. It defaults to `rewrite` for https, since a TLS server
+ * expects the name in its certificate rather than the endpoint's name.
+ */
 export function hostOf({ protocol, host }: Service): string {
   return host ?? (protocol === 'https' ? 'rewrite' : 'preserve')
 }
 
-/** Whether the agent has to read the requests, which agents and nodes of 0.3.0 do not provide. */
+/**
+ * Whether the agent has to parse the HTTP requests, which 0.3.0 agents and nodes do not support.
+ */
 export function needsHttp(service: Service): boolean {
   return service.protocol === 'https' || hostOf(service) !== 'preserve'
 }
@@ -56,7 +62,7 @@ const shape = shaped({
   sinceMs: 'integer',
 })
 
-/** A service, under its route key. */
+/** The network service records, keyed by route key. */
 export const SERVICE = defineRecordKind<Service>({
   name: 'service',
   parse: (value) => {

@@ -8,7 +8,7 @@ import type { LocalUpstream } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
 import type { ServiceEntry, ServiceUpstreams } from './service-upstreams.ts'
 
-/** What one agent says of one service. The cause is '' if it reaches the target. */
+/** One agent's probe result for one service. `cause` is '' if the agent can reach the target. */
 type Finding = readonly [routeKey: RouteKey, cause: string]
 
 export interface ServiceState {
@@ -22,13 +22,13 @@ const FINDINGS_CALL = defineCall<readonly RouteKey[], readonly Finding[]>({
   merge: (results) => results.flat(),
 })
 
-const TOO_OLD = 'the agent of the network is too old for https and for another Host: upgrade it'
+const TOO_OLD = "the network's agent is too old to support https or Host rewriting: upgrade it"
 
 /**
- * Whether services reach their targets. The agents are asked when somebody wants to know, so that
- * no target is dialled while nobody looks.
+ * Checks whether services can reach their targets. Agents are queried on demand, so no target is
+ * probed unless someone asks.
  *
- *     listServices ─▶ each node with a tunnel of the network ─▶ each of its agents ─▶ target
+ *     listServices ─▶ each node with a tunnel for the network ─▶ each of its agents ─▶ target
  */
 export class ServiceStates {
   readonly handler: CallHandler = handler(FINDINGS_CALL, async (keys) => this.findHere(keys))
@@ -40,7 +40,7 @@ export class ServiceStates {
     this.upstreams = upstreams
   }
 
-  /** Resolves with a function that has the state of each of these services. */
+  /** Probes the given services, and returns a function that looks up the state of each. */
   async of(routeKeys: readonly RouteKey[]): Promise<(routeKey: RouteKey) => ServiceState> {
     const { table, calls } = this.node
     const ownersOf = (key: RouteKey) => table.servedBy(table.networkOf.get(key) ?? key)
@@ -54,7 +54,7 @@ export class ServiceStates {
     return (routeKey) => {
       const causes = found.get(routeKey) ?? []
       const cause = causes.find((one) => one !== '')
-      // An older node cannot say more than that it has an upstream.
+      // An older node cannot probe, so having an upstream there counts as reachable.
       const owners = table.servedBy(routeKey)
       const isReached =
         causes.includes('') || owners.some(({ features }) => !features.has('services'))

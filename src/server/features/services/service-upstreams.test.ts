@@ -32,7 +32,7 @@ function world() {
   return { registry, services, set, connect }
 }
 
-test('ServiceUpstreams: a service uses the network of its own tenant only', () => {
+test('ServiceUpstreams: a service only uses a network in its own tenant', () => {
   const { registry, set, connect } = world()
   const db = routeKeyOf('acme', 'db')
   set(db)
@@ -46,7 +46,7 @@ test('ServiceUpstreams: a service uses the network of its own tenant only', () =
   expect(registry.has(db)).toBe(false)
 })
 
-test('ServiceUpstreams: an agent that cannot reach a target is passed over for it alone', () => {
+test('ServiceUpstreams: an agent that cannot reach a target is skipped for that target only', () => {
   const { registry, set, connect } = world()
   set(DB)
   set(WIKI)
@@ -60,7 +60,7 @@ test('ServiceUpstreams: an agent that cannot reach a target is passed over for i
   expect(picked(SITE)).toEqual(['agent 1', 'agent 2'])
 })
 
-test('ServiceUpstreams: a service that is replaced has an upstream all the time', () => {
+test('ServiceUpstreams: a service keeps an upstream throughout a replacement', () => {
   const { registry, services, set, connect } = world()
   const tunnel = connect(SITE)
   const counts = []
@@ -73,7 +73,7 @@ test('ServiceUpstreams: a service that is replaced has an upstream all the time'
   expect([counts, services.countOf(SITE)]).toEqual([[1, 2, 1, 0], 0])
 })
 
-test('ServiceUpstreams: services that name each other, as two nodes may write them, end', () => {
+test('ServiceUpstreams: services that refer to each other after concurrent writes do not recurse forever', () => {
   const { registry, set, connect } = world()
   set(DB, 'wiki')
   set(WIKI, 'db')

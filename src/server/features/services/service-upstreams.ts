@@ -18,24 +18,28 @@ import type { LocalUpstream, StreamKind } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
 import { hostOf, needsHttp, protocolOf, type Service, viaOf } from './service-record.ts'
 
-/** One version of a service in this process. */
+/** This process's state for one version of a service. */
 export interface ServiceEntry {
   readonly routeKey: RouteKey
   readonly network: RouteKey
   readonly definition: ServiceDefinition
-  /** Only agents with `network-services` can serve it. */
+  /** If true, only agents with the `network-services` feature can serve it. */
   readonly needsHttp: boolean
-  /** The beginnings of its streams (protocol/network-header.ts), made at their first use. */
+  /** The encoded stream headers (protocol/network-header.ts), built on first use. */
   headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
-  /** It was changed or deleted. A login that is bound to one of its upstreams gets no further. */
+  /**
+   * True once the service has been changed or deleted. A connection-based login that is pinned to
+   * one of its upstreams then cannot continue.
+   */
   isOver: boolean
-  /** For each tunnel of the network, the call that unregisters the upstream of the service. */
+  /** Maps each of the network's tunnels to the function that unregisters the service's upstream. */
   readonly upstreams: Map<LocalUpstream, () => void>
 }
 
 /**
- * Gives each service an upstream for every tunnel of its network in this process. From there on it
- * is an endpoint like any other: gossip, relays, holds and presence know nothing of services.
+ * Registers an upstream for each service on every local tunnel of its network. From then on a
+ * service is an ordinary endpoint: gossip, relays, request holding and presence need no knowledge
+ * of services.
  *
  *     registry   site-a    [ tunnel ]
  *                acme-db   [ ServiceUpstream ─ "10.0.0.7:5432" ─▶ tunnel ]
@@ -60,7 +64,10 @@ export class ServiceUpstreams {
     return this.byNetwork.get(network)?.size ?? 0
   }
 
-  /** The new upstreams come before the old ones go, so that a changed service is never offline. */
+  /**
+   * Adds, replaces or deletes a service. New upstreams are registered before the old ones are
+   * removed, so a changed service is never offline.
+   */
   set(routeKey: RouteKey, service: Service | undefined): void {
     const old = this.entries.get(routeKey)
     this.entries.delete(routeKey)
@@ -95,7 +102,10 @@ export class ServiceUpstreams {
     this.follow(entry)
   }
 
-  /** Other listeners of the network's endpoint would pass the header on to their service. */
+  /**
+   * Syncs a service's upstreams with its network's tunnels. Only network agents qualify, since an
+   * ordinary listener on that endpoint would pass the stream header on to its service.
+   */
   private follow(entry: ServiceEntry): void {
     const { registry } = this.node
     const { routeKey, network, upstreams } = entry
@@ -104,7 +114,8 @@ export class ServiceUpstreams {
     const tunnels = new Set(registry.upstreamsOf(network).filter(isAble))
     for (const tunnel of tunnels) {
       if (upstreams.has(tunnel)) continue
-      // Noted first: the registry calls its watchers, which come back here if services form a ring.
+      // Set a placeholder first: the registry calls its watchers, which re-enter here if services
+      // form a cycle.
       upstreams.set(tunnel, () => {})
       upstreams.set(tunnel, registry.add(routeKey, new ServiceUpstream(tunnel, entry, registry)))
     }
@@ -116,7 +127,10 @@ export class ServiceUpstreams {
   }
 }
 
-/** All nodes make the same key of a record, so that their requests share the kept connections. */
+/**
+ * Builds the definition sent to agents. Its key is deterministic, so that requests from all nodes
+ * share the agent's keep-alive connections.
+ */
 function definitionOf(routeKey: RouteKey, service: Service): ServiceDefinition {
   const { target, serverName, rootCas, insecureSkipVerify, sinceMs } = service
   const protocol = protocolOf(service)
@@ -141,26 +155,35 @@ function readsHttp({ agent }: LocalUpstream): boolean {
   return agent.features.has('network-services')
 }
 
-/** 132 bits. */
+/** 22 base64url characters, or 132 bits. */
 const KEY_CHARACTERS = 22
 
-/** The agent keeps connections to the target, and binds a login to its client's connection. */
+/**
+ * The agent pools connections to the target, and pins a connection-based login to its client's
+ * connection.
+ */
 const HTTP_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-id'])
-/** The agent joins each stream to a connection of its own, and reads none of its bytes. */
+/** The agent opens one connection per stream and does not inspect the bytes. */
 const PLAIN_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
 const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
 
-/** A tunnel of a network as an upstream of one service: each stream begins by naming it. */
+/**
+ * Adapts a network's tunnel to act as an upstream of one service. Each stream starts with a header
+ * that identifies the service.
+ */
 class ServiceUpstream implements LocalUpstream {
   readonly confirms = true
   readonly agent: AgentAnnouncement
-  /** Differs for each service, so that a target that is down ejects no other. */
+  /** Unique per service, so that ejecting an unreachable target does not eject other services. */
   readonly listenerId: string
   readonly remoteAddress: string
   private readonly tunnel: LocalUpstream
   private readonly entry: ServiceEntry
   private readonly registry: EndpointRegistry
-  /** A request with the definition. The first byte of its response shows that the agent has it. */
+  /**
+   * An in-flight request that carries the definition. The first byte of its response confirms that
+   * the agent has cached it.
+   */
   private defining: { readonly stream: Stream; readonly sentMs: number } | undefined
   private knownUntilMs = 0
 
@@ -204,7 +227,7 @@ class ServiceUpstream implements LocalUpstream {
   }
 
   declined(): void {
-    // The agent may have dropped the definition.
+    // The agent may have evicted the definition, so send it again.
     this.knownUntilMs = 0
     if (!this.entry.isOver) this.registry.serviceUnreachable(this)
   }

@@ -11,10 +11,12 @@ import { ServiceUpstreams } from './service-upstreams.ts'
 const NO_HTTP = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
 const TAKEN = { status: 409, error: 'a service has the name', kind: 'request' } as const
 
-/** A connection never gets it at first: it is for one that is open. */
+/** Only ever applies to an open connection that is rechecked, never to a new one. */
 const MOVED = requestError(403, 'the service was deleted, or leads to another target now')
 
-/** Operators make a target in the network of an agent an endpoint. The agent stores nothing. */
+/**
+ * Lets operators expose a target in an agent's network as an endpoint. The agent persists nothing.
+ */
 export const services = defineFeature({
   operations: SERVICE_OPERATIONS,
   build: (node) => {
@@ -43,12 +45,13 @@ export const services = defineFeature({
 function filterOf(service: Service, current: () => Service | undefined): RequestFilter {
   const takesRequests = protocolOf(service) !== 'tcp'
   return {
-    // A listener of the same name would get a share of the connections.
+    // A listener with the same name would receive some of the service's connections.
     listener: () => TAKEN,
     request: ({ request }) => {
       const now = current()
       if (now?.target !== service.target || viaOf(now) !== viaOf(service)) return MOVED
-      // Servers such as Redis run lines of a request as commands, and any web page can send one.
+      // Reject HTTP for TCP services: servers such as Redis would run the request's lines as
+      // commands, and any web page can send a request.
       return request.isTcp || takesRequests ? undefined : NO_HTTP
     },
   }

@@ -13,32 +13,37 @@ import { text, list, integer, object, optional, time, timeText } from '../../adm
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 
-/** The weight and priority that an operator set for a listener, under its id. */
+/**
+ * An operator's override of a listener's load-balancing weight and priority, keyed by listener ID.
+ */
 const SHARE = defineRecordKind({
   name: 'share',
   parse: shaped({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
   budget: 100_000,
 })
 
-/** Listeners have new ids after a restart, so that old records would add up for ever. */
+/**
+ * The TTL of an override. Listeners get new IDs when they restart, so old records would otherwise
+ * accumulate forever.
+ */
 const KEPT_MS = 365 * DAY_MS
 
-const weight = integer('Its part of the requests, relative to the others; 0 for none.', {
+const weight = integer('The load-balancing weight, relative to the other listeners. 0 means no requests.', {
   minimum: 0,
   maximum: WEIGHT_MAX,
 })
 
-const priority = integer('Listeners with a higher number are standbys.', {
+const priority = integer('The failover priority. Listeners with a higher number are standbys.', {
   minimum: 1,
   maximum: PRIORITY_MAX,
 })
 
-const share = object('Share', 'What an operator set for a listener.', {
-  listener_id: text('The listener.'),
+const share = object('Share', "An operator's override of a listener's weight or priority.", {
+  listener_id: text('The listener ID.'),
   weight: optional(weight),
   priority: optional(priority),
-  since: time('Since when it counts.'),
-  until: time('When it ends.'),
+  since: time('When the override was set.'),
+  until: time('When the override expires.'),
 })
 
 type Source = Pick<NodeServices, 'records'>
@@ -52,9 +57,9 @@ const listShares = operation({
   method: 'GET',
   path: '/shares',
   scope: 'read',
-  summary: 'The listeners whose shares operators set.',
-  response: object('Shares', 'The listeners whose shares operators set.', {
-    shares: list('The shares.', share),
+  summary: 'Lists the weight and priority overrides of listeners.',
+  response: object('Shares', 'The weight and priority overrides.', {
+    shares: list('The overrides.', share),
   }),
   respond: ({ records }: Source) => ({
     shares: records.list(SHARE).map(({ key, value, expiresAtMs = 0 }) => {
@@ -71,10 +76,10 @@ const setListenerShare = operation({
   scope: 'write',
   summary: 'Sets the weight or the priority of a listener.',
   description:
-    'It overrides what the agent asks for, until the agent is restarted, at most for a year. ' +
-    'With the weight 0 the listener gets no new requests; its sessions stay with it.',
+    "Overrides the agent's own settings until the agent restarts, for at most a year. A " +
+      'listener with weight 0 gets no new requests but keeps its sticky sessions.',
   params,
-  body: object('ShareRequest', 'At least one of both.', {
+  body: object('ShareRequest', 'The override. At least one property is required.', {
     weight: optional(weight),
     priority: optional(priority),
   }),
@@ -82,7 +87,7 @@ const setListenerShare = operation({
     ...(body.weight !== undefined && { weight: String(body.weight) }),
     ...(body.priority !== undefined && { priority: String(body.priority) }),
   }),
-  response: object('SetShare', 'The share counts.', { until: time('When it ends.'), ...WRITTEN }),
+  response: object('SetShare', 'The override is in effect.', { until: time('When the override expires.'), ...WRITTEN }),
   respond: async ({ records }: Source, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
       return new ApiError(400, 'the body has neither a weight nor a priority')
@@ -98,9 +103,9 @@ const clearListenerShare = operation({
   method: 'DELETE',
   path: '/listeners/{id}/share',
   scope: 'write',
-  summary: 'Lets the agent decide about its weight and priority again.',
+  summary: "Removes the override of a listener's weight and priority.",
   params,
-  response: object('ClearedShare', 'What the listener asks for counts again.', WRITTEN),
+  response: object('ClearedShare', "The listener's own settings apply again.", WRITTEN),
   respond: async ({ records }: Source, { params: { id } }) => {
     if (records.get(SHARE, id) !== undefined) return records.delete(SHARE, id)
     const advice = 'GET /api/v1/shares lists all'
@@ -108,7 +113,10 @@ const clearListenerShare = operation({
   },
 })
 
-/** Operators set the weights and priorities of listeners on any node; each node enforces them. */
+/**
+ * Lets operators override listener weights and priorities through any node. Every node enforces
+ * them.
+ */
 export const shares = defineFeature({
   operations: [listShares, setListenerShare, clearListenerShare],
   build: ({ records, notices }) => ({
@@ -119,7 +127,9 @@ export const shares = defineFeature({
   }),
 })
 
-/** Later releases may have other ranges. */
+/**
+ * Extracts the valid values, ignoring any that are out of range because a newer release wrote them.
+ */
 function shareOf(value: {
   readonly weight?: unknown
   readonly priority?: unknown

@@ -18,34 +18,37 @@ import { settingsMembers } from '../../admin/api/settings-members.ts'
 const { auth: authSection, limits: limitsSection } = tenantSection.fields
 const issuerSection = authSection.fields.issuers.of
 
-/** Not `file:`, which the configuration permits: a caller must not make a node read its files. */
+/**
+ * Excludes `file:` URLs, which the configuration allows, because an API caller must not be able to
+ * make a node read local files.
+ */
 const HTTP_URL = { pattern: '^https?://' }
 
 const limits = object(
   'TenantLimits',
-  'What it may use of each node; 0 and missing are no limit.',
+  "The tenant's per-node quotas. 0 or omitted means unlimited.",
   settingsMembers(limitsSection),
 )
 
-const mapping = object('TenantMapping', 'What tokens with certain claims permit.', {
+const mapping = object('TenantMapping', 'The permissions granted to tokens with certain claims.', {
   ...settingsMembers(issuerSection.fields.mappings.of, ['admin', 'tenant']),
-  claims: nonEmpty(list('Claims that a token must have: `sub: repo:{ns}/{name}:*`.', text(''))),
+  claims: nonEmpty(list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text(''))),
 })
 
 const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
   ...settingsMembers(issuerSection, ['token']),
-  jwks_url: optional(mayBeEmpty(text('Its key set, instead of discovery.', HTTP_URL))),
-  mappings: nonEmpty(list('The first that matches decides.', mapping satisfies Input)),
+  jwks_url: optional(mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL))),
+  mappings: nonEmpty(list('The claim mappings. The first match applies.', mapping satisfies Input)),
 })
 
-const jwks = object('', 'A key set.', {
+const jwks = object('', 'A JSON Web Key Set (JWKS).', {
   ...settingsMembers(authSection.fields.jwks),
-  endpoint: nonEmpty(text('Its URL: https or http.', HTTP_URL)),
+  endpoint: nonEmpty(text('The URL of the key set (https or http).', HTTP_URL)),
 })
 
-const auth = object('TenantAuth', 'How its tokens are verified: by keys, a key set or issuers.', {
+const auth = object('TenantAuth', "How the tenant's tokens are verified: with static keys, a JWKS or issuers.", {
   ...settingsMembers(authSection),
-  // A tenant without any key is refused, so one empty key beside another opens nothing.
+  // Empty keys are safe to accept, because a tenant with no key at all is rejected.
   hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
   rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
   ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
@@ -55,19 +58,19 @@ const auth = object('TenantAuth', 'How its tokens are verified: by keys, a key s
 
 const settings = { auth, ...settingsMembers(tenantSection, ['id']), limits: optional(limits) }
 
-const tenant = object('Tenant', 'A group of endpoints with keys and limits of its own.', {
-  id: text('What listeners and clients send as `x-piko-tenant-id`.'),
-  source: word('`file`: it is in the configuration, which wins.', ['file', 'api']),
-  since: optional(time('When it was made or changed by the API.')),
-  keys: list('How its tokens are verified.', word('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'])),
-  domains: list('Domains whose subdomains name its endpoints.', text('')),
-  hosts: list('Hosts that its listeners may claim.', text('')),
+const tenant = object('Tenant', 'A group of endpoints with its own keys and limits.', {
+  id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
+  source: word('Where the tenant is defined. `file` means the configuration, which takes precedence.', ['file', 'api']),
+  since: optional(time('When the tenant was created or last changed through the API.')),
+  keys: list("The methods by which the tenant's tokens are verified.", word('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'])),
+  domains: list("The domains whose subdomains map to the tenant's endpoints.", text('')),
+  hosts: list("The hosts that the tenant's listeners may claim.", text('')),
   limits,
 })
 
 const tenants = object('Tenants', 'The tenants.', { tenants: list('The tenants.', tenant) })
-const written = object('TenantWritten', 'The change is made.', {
-  id: text('The tenant.'),
+const written = object('TenantWritten', 'The result of changing a tenant.', {
+  id: text('The tenant ID.'),
   ...WRITTEN,
 })
 
@@ -75,7 +78,7 @@ export type TenantDocument = ValueOf<typeof tenant>
 export type TenantsDocument = ValueOf<typeof tenants>
 export type TenantWrittenDocument = ValueOf<typeof written>
 
-/** The settings of a tenant as in `upstream.tenants`, without the id. */
+/** A tenant's settings as in `upstream.tenants`, without the ID. */
 export type TenantSettings = Readonly<Record<string, unknown>>
 
 type Outcome = Promise<TenantWrittenDocument | ApiError>
@@ -83,20 +86,20 @@ type Outcome = Promise<TenantWrittenDocument | ApiError>
 export interface TenantSource {
   list(): TenantsDocument
   get(id: string): TenantDocument | undefined
-  /** Refuses a tenant that exists. */
+  /** Fails if the tenant already exists. */
   create(id: string, settings: TenantSettings): Outcome
   put(id: string, settings: TenantSettings): Outcome
   delete(id: string): Outcome
 }
 
-const params = { id: text('The id of a tenant.', { maxLength: 64 }) }
+const params = { id: text('The tenant ID.', { maxLength: 64 }) }
 
 const listTenants = operation({
   id: 'listTenants',
   method: 'GET',
   path: '/tenants',
   scope: 'read',
-  summary: 'The tenants of the configuration, and those made by the API.',
+  summary: 'Lists the tenants from the configuration and those created through the API.',
   response: tenants,
   respond: (source: TenantSource) => source.list(),
 })
@@ -106,7 +109,7 @@ const getTenant = operation({
   method: 'GET',
   path: '/tenants/{id}',
   scope: 'read',
-  summary: 'One tenant.',
+  summary: 'Returns one tenant.',
   params,
   response: tenant,
   respond: (source: TenantSource, { params: { id } }) => source.get(id) ?? unknownTenant(id),
@@ -117,9 +120,9 @@ const createTenant = operation({
   method: 'POST',
   path: '/tenants',
   scope: 'write',
-  summary: 'Makes a tenant, on all nodes.',
-  body: object('NewTenant', 'A tenant, with the settings of `upstream.tenants`.', {
-    id: nonEmpty(text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' })),
+  summary: 'Creates a tenant on all nodes.',
+  body: object('NewTenant', 'A tenant, with the same settings as in `upstream.tenants`.', {
+    id: nonEmpty(text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' })),
     ...settings,
   }),
   auditFields: ({ id }) => ({ 'target-id': id }),
@@ -132,11 +135,12 @@ const putTenant = operation({
   method: 'PUT',
   path: '/tenants/{id}',
   scope: 'write',
-  summary: 'Makes a tenant, or replaces all of its settings.',
+  summary: 'Creates a tenant, or replaces all of its settings.',
   description:
-    'Tunnels stay when keys change: revoke their tokens to end them. Tunnels that claim a host ' +
-    'which `hosts` no longer permits end. A tenant of the configuration cannot be changed.',
-  params: { id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
+    'Changing keys does not close tunnels; revoke their tokens to do that. Tunnels that ' +
+      'claim a host which `hosts` no longer permits are closed. A tenant from the ' +
+      'configuration cannot be changed.',
+  params: { id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
   body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
   response: written,
   respond: async (source: TenantSource, { params: { id }, body }) => source.put(id, body),
@@ -147,10 +151,10 @@ const deleteTenant = operation({
   method: 'DELETE',
   path: '/tenants/{id}',
   scope: 'write',
-  summary: 'Deletes a tenant that the API made, and ends its tunnels.',
+  summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
-    'Its enrolled agents, join keys and network services are deleted too. After a 503, call ' +
-    'it again to delete the rest.',
+    "Also deletes the tenant's enrolled agents, join keys and network services. After a 503, " +
+      'repeat the request to delete the rest.',
   params,
   response: written,
   respond: async (source: TenantSource, { params: { id } }) => source.delete(id),

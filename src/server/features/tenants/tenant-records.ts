@@ -25,9 +25,9 @@ import {
 } from './tenant-operations.ts'
 
 /**
- * A tenant that was made by the API, under its id. `incarnation` is chosen when it is made: a node
- * that sees only the last version can tell a new tenant of that id from a change. Nodes of 0.2.0
- * write none.
+ * A tenant created through the API, keyed by ID. `incarnation` is chosen at creation, so that a
+ * node which sees only the latest version can tell a recreated tenant from an updated one. 0.2.0
+ * nodes do not write it.
  */
 const TENANT = defineRecordKind({
   name: 'tenant',
@@ -39,14 +39,19 @@ type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>
 
 type Outcome = Promise<TenantWrittenDocument | ApiError>
 
-/** Operators make tenants on any node; each node then serves them beside those of its file. */
+/**
+ * Lets operators create tenants through any node. Every node then serves them alongside the tenants
+ * in its configuration file.
+ */
 class TenantRecords {
   readonly recordHandlers = [recordHandler(TENANT, (id, record) => this.changed(id, record?.value))]
   private readonly node: NodeServices
-  /** Tenants that were deleted in this turn, even if their id is in use again. */
+  /** The tenants deleted since the last tunnel check, even if their ID has been reused. */
   private readonly deleted = new Set<string>()
 
-  /** Ends the tunnels of deleted tenants, and those with claims that are no longer permitted. */
+  /**
+   * Closes the tunnels of deleted tenants, and tunnels whose claimed hosts are no longer permitted.
+   */
   private readonly reviewTunnels = oncePerMicrotask(() => {
     const { upstream, tenants, logger } = this.node
     const refused = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
@@ -97,14 +102,18 @@ class TenantRecords {
   async delete(id: string): Outcome {
     const { records, tenants } = this.node
     if (tenants.isOfFile(id)) return ofFile(id)
-    // The tenant goes first, which ends all access. If the rest fails, a second call finishes it.
+    // Delete the tenant first, which revokes all access. If the cleanup fails, a second call
+    // completes it.
     const deleted = records.get(TENANT, id) && (await records.delete(TENANT, id))
     const swept = await records.deleteOfTenant(id)
     const written = deleted ?? swept
     return written === undefined ? unknownTenant(id) : { id, ...written }
   }
 
-  /** Only conflicts of this tenant count: those of others must not block it. */
+  /**
+   * Finds a domain conflict that involves this tenant. Conflicts between other tenants must not
+   * block it.
+   */
   private conflictOf(tenant: TenantConfig): string | undefined {
     const taken = domainsOf(tenant).find((domain) =>
       this.node.authentication.claimantsOf(domain).some((id) => id !== tenant.id),
@@ -133,7 +142,7 @@ class TenantRecords {
     const about = { 'tenant-id': id, reason: tenant }
     this.node.logger
       .child('records')
-      .warn('a tenant made on another node is not served here', about)
+      .warn('a tenant created on another node is invalid here and is not served', about)
     return undefined
   }
 
@@ -170,7 +179,10 @@ export const tenantRecords = defineFeature({
   build: (node) => new TenantRecords(node),
 })
 
-/** The tenant, or what is wrong with its settings: they are read like those of the file. */
+/**
+ * Parses a tenant the same way as one in the configuration file. Returns the tenant or a validation
+ * error message.
+ */
 function readTenant(id: string, settings: TenantSettings, isStored = false): TenantConfig | string {
   try {
     return loadValue(tenantSection, { ...settings, id }, { isStored })

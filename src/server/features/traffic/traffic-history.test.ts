@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { STEPS, TrafficHistory } from './traffic-history.ts'
 
-test('TrafficHistory: a step has what was counted in it', () => {
+test('TrafficHistory: each step holds the increments counted during it', () => {
   const history = new TrafficHistory([100, 3])
   history.sample([160, 3], 7)
   history.sample([160, 3], 8)
@@ -13,14 +13,14 @@ test('TrafficHistory: a step has what was counted in it', () => {
   expect(history.since(8)).toEqual([{ step: 9, counts: [10, 2] }])
 })
 
-test('TrafficHistory: the oldest step makes room for the newest', () => {
+test('TrafficHistory: the newest step overwrites the oldest', () => {
   const history = new TrafficHistory([0])
   for (let step = 1; step <= STEPS + 2; step++) history.sample([step], step)
   const steps = history.since(0).map(({ step }) => step)
   expect([steps[0], steps.length, steps.at(-1)]).toEqual([3, STEPS, STEPS + 2])
 })
 
-test('TrafficHistory: a counter that began anew counts from zero', () => {
+test('TrafficHistory: a counter that was reset counts from zero', () => {
   const history = new TrafficHistory([100])
   history.sample([4], 1)
   expect(history.since(0)).toEqual([{ step: 1, counts: [4] }])

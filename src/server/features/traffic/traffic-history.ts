@@ -1,30 +1,30 @@
-/** How many steps are kept, and how long each is: 15 minutes in all. */
+/** The number of time steps retained and the length of each, 15 minutes in total. */
 export const STEPS = 90
 export const STEP_MS = 10_000
 
-/** The counts of a step, in the order of the totals. */
+/** The counter increments during one step, in the same order as the totals. */
 export interface TrafficStep {
-  /** The number of the step since 1970: the same on all nodes. */
+  /** The step number since the Unix epoch, which is the same on all nodes. */
   readonly step: number
   readonly counts: readonly number[]
 }
 
 /**
- * The last minutes of some counters, from totals that are read once per step: counting costs
- * requests nothing more.
+ * A short time series for a set of counters. It samples their totals once per step, so it adds no
+ * per-request overhead.
  *
  *     totals   [ 100 │ 3 ]   [ 160 │ 3 ]   [ 170 │ 5 ]
  *     steps           [ 60 │ 0 ]    [ 10 │ 2 ]
  */
 export class TrafficHistory {
   private readonly width: number
-  /** The counts of each step, one after the other, in a ring. */
+  /** A ring buffer with one row of counts per step. */
   private readonly counts: Uint32Array
   private readonly steps = new Float64Array(STEPS)
   private last: readonly number[]
   private next = 0
 
-  /** `totals` are the counters now. */
+  /** `totals` are the current counter values. */
   constructor(totals: readonly number[]) {
     this.width = totals.length
     this.counts = new Uint32Array(STEPS * totals.length)
@@ -35,7 +35,7 @@ export class TrafficHistory {
     const at = this.next * this.width
     for (let i = 0; i < this.width; i++) {
       const [total, last] = [totals[i] as number, this.last[i] as number]
-      // A counter that is lower than before has begun anew.
+      // A counter that has decreased was reset.
       this.counts[at + i] = total >= last ? total - last : total
     }
     this.steps[this.next] = step
@@ -43,7 +43,7 @@ export class TrafficHistory {
     this.next = (this.next + 1) % STEPS
   }
 
-  /** The counts of all steps since `first`. */
+  /** Sums the counts of all steps from `firstStep` on. */
   totalSince(first: number): number[] {
     const total = Array.from({ length: this.width }, () => 0)
     for (let row = 0; row < STEPS; row++) {
@@ -56,7 +56,7 @@ export class TrafficHistory {
     return total
   }
 
-  /** The steps since `first`, oldest first; those in which nothing was counted are left out. */
+  /** Returns the steps from `firstStep` on, oldest first, omitting those with no counts. */
   since(first: number): TrafficStep[] {
     const found: TrafficStep[] = []
     for (let i = 0; i < STEPS; i++) {

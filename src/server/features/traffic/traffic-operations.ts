@@ -14,52 +14,55 @@ import {
 } from '../../admin/api/schema.ts'
 
 const statuses = table(
-  'Whole responses of services by class of the status, as `5xx`. Nodes of 0.2.0 count none.',
+  'The number of complete responses from services, by status class such as `5xx`. Not ' +
+    'counted by 0.2.0 nodes.',
   integer(''),
 )
 
-const point = object('TrafficPoint', 'Ten seconds of traffic.', {
-  time: time('When they began.'),
-  requests: integer('Requests that ended.'),
-  errors: integer('Those that did not get the whole response of a service.'),
+const point = object('TrafficPoint', 'The traffic in one 10-second interval.', {
+  time: time('The start of the interval.'),
+  requests: integer('The number of completed requests.'),
+  errors: integer('The number of requests that did not get a complete response from a service.'),
   statuses,
-  p50_ms: optional(number('Half of the requests were faster; missing without requests.')),
-  p99_ms: optional(number('All but one of a hundred were faster.')),
-  retries: integer('Requests that were sent to another upstream. Not counted by endpoint.'),
-  limited: integer('What limits refused or ended. Not counted by endpoint.'),
+  p50_ms: optional(number('The median latency. Omitted if there were no requests.')),
+  p99_ms: optional(number('The 99th percentile latency.')),
+  retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
+  limited: integer('The number of times that a limit rejected or closed something. Not tracked per endpoint.'),
 })
 
 const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
-  endpoint_id: text('The endpoint.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  requests: integer('Its requests of the last minute, on the nodes where some failed.'),
-  errors: table('Errors among them by reason.', integer('')),
+  endpoint_id: text('The endpoint ID.'),
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  requests: integer("The endpoint's requests in the last minute, counting only the nodes where some failed."),
+  errors: table('The number of errors, by reason.', integer('')),
   statuses,
 })
 
 const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
-  points: list('Ten seconds each, oldest first, without gaps.', point),
-  errors: table('Errors of these 15 minutes by reason, as in the metrics.', integer('')),
+  points: list('One point per 10 seconds, oldest first, with no gaps.', point),
+  errors: table('The errors in these 15 minutes, by the same reasons as in the metrics.', integer('')),
   statuses,
   failing: list(
-    'The 20 endpoints with most errors and 5xx in the last minute. Empty for a single endpoint.',
+    'The 20 endpoints with the most errors and 5xx responses in the last minute. Empty when ' +
+      'filtering by endpoint.',
     failing,
   ),
-  missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
+  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
 })
 
-const endpointTraffic = object('EndpointTraffic', 'The last minute of each endpoint.', {
+const endpointTraffic = object('EndpointTraffic', "Each endpoint's traffic in the last minute.", {
   endpoints: list(
-    'Endpoints with metrics of their own (`proxy.endpoint_metrics`): the 1,000 with most requests.',
-    object('EndpointMinute', 'The requests of an endpoint in the last minute.', {
-      endpoint_id: text('The endpoint.'),
-      tenant_id: text('Its tenant; empty outside of tenants.'),
-      requests: integer('Requests that ended.'),
-      errors: table('Errors among them by reason.', integer('')),
+    'The 1,000 busiest endpoints among those with per-endpoint metrics ' +
+      '(`proxy.endpoint_metrics`).',
+    object('EndpointMinute', "An endpoint's requests in the last minute.", {
+      endpoint_id: text('The endpoint ID.'),
+      tenant_id: text("The endpoint's tenant; empty if it has none."),
+      requests: integer('The number of completed requests.'),
+      errors: table('The number of errors, by reason.', integer('')),
       statuses,
     }),
   ),
-  missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
+  missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
 })
 
 export type EndpointTrafficDocument = ValueOf<typeof endpointTraffic>
@@ -82,14 +85,15 @@ const getTraffic = operation({
   method: 'GET',
   path: '/traffic',
   scope: 'read',
-  summary: 'Requests, errors, statuses and latency of the last 15 minutes.',
+  summary: 'Returns the requests, errors, statuses and latency of the last 15 minutes.',
   description:
-    'A point has what ended within its ten seconds, and appears a second after them. For a ' +
-    'single endpoint there are points while it is among those with metrics of their own ' +
-    '(`proxy.endpoint_metrics`), at most 1,000 of them.',
+    'Each point covers the requests that completed in its 10-second interval, and appears ' +
+      'one second after the interval ends. Points for a single endpoint are available only ' +
+      'while it has per-endpoint metrics (`proxy.endpoint_metrics`), for at most 1,000 ' +
+      'endpoints.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only the traffic of this endpoint.'))),
-    tenant: mayBeEmpty(text('The tenant of the endpoint.', { default: '' })),
+    tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
     node: optional(mayBeEmpty(text('Only requests that clients sent to this node.'))),
   },
   response: traffic,
@@ -101,7 +105,7 @@ const getEndpointTraffic = operation({
   method: 'GET',
   path: '/traffic/endpoints',
   scope: 'read',
-  summary: 'Requests and errors of the last minute, for each endpoint.',
+  summary: "Returns each endpoint's requests and errors in the last minute.",
   response: endpointTraffic,
   respond: async (source: TrafficSource) => source.byEndpoint(),
 })

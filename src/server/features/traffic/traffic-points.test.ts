@@ -6,7 +6,7 @@ const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
 const errors = [1, 0, 0, 0, 0, 0, 0, 3, 0]
 const statuses = [0, 4, 0, 0, 2]
 
-test('pointsOf: a point adds up what all nodes counted in its step', () => {
+test('buildPoints: a point sums the counts of all nodes for its step', () => {
   const one = reportOf({ step: 200, counts: columnsOf({ latency, errors, statuses }, [5, 6]) })
   const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
   const points = pointsOf([one, two], 201)
@@ -25,7 +25,7 @@ test('pointsOf: a point adds up what all nodes counted in its step', () => {
   expect(errorsOf([one, two])).toEqual({ no_upstreams: 1, client_closed: 3, invented_later: 1 })
 })
 
-test('reportOf: endpoints have no retries and limits of their own', () => {
+test('toStepReport: per-endpoint reports have no retry or limit counts', () => {
   const report = reportOf({ step: 1, counts: columnsOf({ latency, errors, statuses }, []) })
   expect(report).toMatchObject({ retries: 0, limited: 0, errors: { client_closed: 3 } })
 })
@@ -36,6 +36,6 @@ test.each([
   [[10, 10, 0], 0.5, 1],
   [[10, 10, 0], 0.75, 1.5],
   [[0, 1, 1], 0.99, 2],
-])('quantile: of the buckets %j, %f is %j', (counts, share, value) => {
+])('quantile: for the buckets %j, the %f quantile is %j', (counts, share, value) => {
   expect(quantile([1, 2], counts, share)).toBe(value)
 })

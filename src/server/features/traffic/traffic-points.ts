@@ -5,19 +5,22 @@ import type { TrafficPointDocument } from './traffic-operations.ts'
 import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics.ts'
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
 
-/** The counts of a node in a step. Errors have names: another version may know other causes. */
+/**
+ * One node's counts for one step. Errors are keyed by name, because other releases may have
+ * different causes.
+ */
 export interface StepReport {
   readonly step: number
-  /** Requests by bucket of their latency (LATENCY_BUCKETS). */
+  /** The latency histogram: request counts per LATENCY_BUCKETS bucket. */
   readonly latency: readonly number[]
   readonly errors: Readonly<Record<string, number>>
-  /** Whole responses of services by class. Nodes of 0.2.0 send none. */
+  /** Complete responses from services, by status class. Omitted by 0.2.0 nodes. */
   readonly statuses?: Readonly<Record<string, number>>
   readonly retries: number
   readonly limited: number
 }
 
-/** Requests of an endpoint, and how they ended. */
+/** An endpoint's request count, errors and response statuses. */
 export interface EndpointErrors extends Pick<StepReport, 'errors' | 'statuses'> {
   readonly routeKey: RouteKey
   readonly requests: number
@@ -27,7 +30,10 @@ const ERRORS_AT = LATENCY_BUCKETS.length + 1
 const STATUSES_AT = ERRORS_AT + ERROR_CAUSES.length
 const OTHERS_AT = STATUSES_AT + STATUS_CLASSES.length
 
-/** The columns of a history: latency, errors, statuses, then retries and limits. */
+/**
+ * Flattens totals into the columns of a TrafficHistory: latency, errors, statuses, then retries and
+ * limits.
+ */
 export function columnsOf(
   { latency, errors, statuses }: TrafficTotals,
   others: readonly number[],
@@ -56,7 +62,7 @@ export function reportOf({ step, counts }: TrafficStep): StepReport {
   }
 }
 
-/** One point for each step up to `last`, from what all nodes counted in it. */
+/** Builds one point per step up to `lastStep`, summing the reports of all nodes. */
 export function pointsOf(reports: readonly StepReport[], last: number): TrafficPointDocument[] {
   const byStep = new Map<number, StepReport[]>()
   for (const report of reports) {
@@ -70,12 +76,12 @@ export function pointsOf(reports: readonly StepReport[], last: number): TrafficP
   })
 }
 
-/** All errors of these reports by cause. */
+/** Sums the errors in these reports by cause. */
 export function errorsOf(reports: readonly Pick<StepReport, 'errors'>[]): Record<string, number> {
   return sumByName(reports.map(({ errors }) => errors))
 }
 
-/** All whole responses of these reports by class. */
+/** Sums the complete responses in these reports by status class. */
 export function statusesOf(
   reports: readonly Pick<StepReport, 'statuses'>[],
 ): Record<string, number> {
@@ -90,7 +96,7 @@ function sumByName(tables: readonly Readonly<Record<string, number>>[]): Record<
   return totals
 }
 
-/** One report for each endpoint, from those of several processes. */
+/** Merges the reports of several processes into one per endpoint. */
 export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointErrors[] {
   const byEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
@@ -108,7 +114,10 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
   return [...byEndpoint.values()]
 }
 
-/** The endpoints with most errors and 5xx, each once. */
+/**
+ * Returns the endpoints with the most errors and 5xx responses, with each endpoint's reports
+ * merged.
+ */
 export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
   const countOf = ({ errors, statuses }: EndpointErrors): number =>
     sum(Object.values(errors)) + (statuses?.['5xx'] ?? 0)
@@ -135,9 +144,9 @@ function pointOf(step: number, reports: readonly StepReport[]): TrafficPointDocu
 }
 
 /**
- * The value below which this share of the observations lies, interpolated within its bucket;
- * undefined without any. `counts` has one more item than `bounds`: the values above all bounds,
- * which count as the last bound.
+ * Estimates a quantile from a histogram by interpolating within its bucket. Returns undefined if
+ * there are no observations. `counts` has one more item than `bounds`, for the overflow bucket,
+ * whose values count as the last bound.
  */
 export function quantile(
   bounds: readonly number[],

@@ -76,7 +76,7 @@ function request(
   })
 }
 
-test('TrafficView: a point appears after its ten seconds, and stays 15 minutes', async () => {
+test('TrafficView: a point appears after its 10-second interval and is kept for 15 minutes', async () => {
   const { view, telemetry, counts } = startNode()
   request(telemetry, 'shop')
   request(telemetry, 'wiki', 'timeout')
@@ -107,7 +107,7 @@ test('TrafficView: a point appears after its ten seconds, and stays 15 minutes',
   expect(await requests()).toEqual({ errors: {}, counted: [] })
 })
 
-test('TrafficView: endpoints that fail are named for a minute', async () => {
+test('TrafficView: failing endpoints are listed for a minute', async () => {
   const { view, telemetry } = startNode()
   request(telemetry, 'wiki', 'timeout')
   for (let i = 0; i < 2; i++) request(telemetry, 'shop', 'service_unreachable')
@@ -123,7 +123,7 @@ test('TrafficView: endpoints that fail are named for a minute', async () => {
   expect(await view.read({ tenant: '' })).toMatchObject({ failing: [] })
 })
 
-test("TrafficView: a service's own statuses stand beside Piko's failures", async () => {
+test("TrafficView: reports a service's response statuses separately from Piko's own errors", async () => {
   const { view, telemetry } = startNode()
   for (const end of [200, 404, 500, 503, 999, 'timeout'] as const) request(telemetry, 'shop', end)
   request(telemetry, 'broken', 500)
@@ -137,7 +137,7 @@ test("TrafficView: a service's own statuses stand beside Piko's failures", async
   })
 })
 
-test('TrafficView: each endpoint has its last minute, the busiest first', async () => {
+test("TrafficView: lists each endpoint's last minute of traffic, busiest first", async () => {
   const { view, telemetry } = startNode()
   request(telemetry, 'wiki')
   for (const end of [200, 503, 'timeout'] as const) request(telemetry, 'shop', end)
@@ -150,7 +150,7 @@ test('TrafficView: each endpoint has its last minute, the busiest first', async 
   expect((await view.byEndpoint()).endpoints).toMatchObject([{ requests: 0 }, { requests: 0 }])
 })
 
-test('TrafficView: a node that gives no response is named', async () => {
+test('TrafficView: lists a node that does not respond as missing', async () => {
   const { view } = startNode()
   const missing = [{ id: 'n2', error: 'no response' }]
   expect(await view.read({ tenant: '' })).toMatchObject({ missing_nodes: missing })

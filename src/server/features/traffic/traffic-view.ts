@@ -24,7 +24,7 @@ import {
   type StepReport,
 } from './traffic-points.ts'
 
-/** Asks for the traffic with a route key, or with null for all. */
+/** RPC that fetches a node's traffic for one route key, or for all endpoints if the key is null. */
 const TRAFFIC_CALL = defineCall<string | null, readonly StepReport[]>({
   name: 'traffic',
   parse: (routeKey) => textBody(routeKey) ?? null,
@@ -43,16 +43,18 @@ const MINUTES_CALL = defineCall<null, readonly EndpointErrors[]>({
   merge: (results) => sumByEndpoint(results.flat()),
 })
 
-/** Endpoints whose requests failed within the last minute, and how many of them are named. */
+/** The window for failing endpoints (one minute), and the maximum number that are listed. */
 const FAILING_STEPS = 6
 const FAILING_MAX = 20
 
-/** Endpoints with a history: each takes 10 KB. */
+/** The maximum number of endpoints with their own history. Each takes 10 KB. */
 const ENDPOINTS_MAX = 1_000
 
-/** A step is sampled so long after its end: timers may be early by a millisecond. */
+/**
+ * The delay between the end of a step and its sample, since timers may fire a millisecond early.
+ */
 const SAMPLE_DELAY_MS = 100
-/** A step is shown so long after its end: by then all nodes have sampled it. */
+/** The delay before a finished step is shown, by which time all nodes have sampled it. */
 const SHOWN_AFTER_MS = 1_000
 
 type TrafficViewOptions = Pick<
@@ -60,7 +62,7 @@ type TrafficViewOptions = Pick<
   'table' | 'calls' | 'telemetry' | 'retryAllowance' | 'limits'
 >
 
-/** The traffic of the last minutes, from the counters of the metrics. */
+/** Provides recent traffic statistics by sampling the metric counters. */
 export class TrafficView implements TrafficSource {
   readonly handlers = [
     handler(TRAFFIC_CALL, (routeKey) => this.reportsHere(routeKey)),
@@ -108,7 +110,7 @@ export class TrafficView implements TrafficSource {
     return { endpoints: busiest.slice(0, ENDPOINTS_MAX).map(minuteOf), missing_nodes: missing }
   }
 
-  /** Nodes of earlier versions do not name theirs. */
+  /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
   private async failingAt(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
     const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
     return mostErrors(results.flat(), FAILING_MAX).map(minuteOf)
@@ -141,7 +143,7 @@ export class TrafficView implements TrafficSource {
       if (counted.size >= ENDPOINTS_MAX) break
       counted.add(routeKey)
       const columns = columnsOf(totals, [])
-      // Metrics of an endpoint that began within this step began at zero.
+      // The counters of an endpoint that first appeared during this step started at zero.
       const history = this.endpoints.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
       history.sample(columns, step)
       this.endpoints.set(routeKey, history)
@@ -168,7 +170,7 @@ function minuteOf({ routeKey, requests, errors, statuses = {} }: EndpointErrors)
   return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
 }
 
-/** The last step that ended at least this long ago. */
+/** Returns the latest step that ended at least `agoMs` ago. */
 function lastStep(agoMs: number): number {
   return Math.floor((Date.now() - agoMs) / STEP_MS) - 1
 }

@@ -3,18 +3,18 @@ import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './
 
 export const HOUR_MS = 3_600_000
 
-/** How many endpoints keep a row of their own when a bucket is trimmed: the busiest ones. */
+/** The number of endpoints (the busiest) that keep their own row when a bucket is trimmed. */
 export const ENDPOINTS_KEPT = 1_000
 /** A bucket is trimmed when it has this many rows and needs another. */
 const ENDPOINTS_MAX = 2 * ENDPOINTS_KEPT
 
-/** A bucket as JSON: rows by tenant, and by endpoint within it. */
+/** The serialized form of a bucket: rows by tenant, and by endpoint within each tenant. */
 export interface BucketJson {
-  /** When the counting began, in milliseconds since 1970. */
+  /** When counting started, as Unix time in ms. */
   readonly sinceMs: number
-  /** The node that counted. Buckets of 0.2.0 lack it. */
+  /** The node that recorded the counts. Missing in buckets from 0.2.0. */
   readonly nodeId?: string | undefined
-  /** When this copy was made, if the process was still counting. The final copy lacks it. */
+  /** When this copy was taken, if the process was still counting. Not set in the final copy. */
   readonly openAtMs?: number | undefined
   readonly tenants: readonly (readonly [
     tenantId: string,
@@ -23,7 +23,7 @@ export interface BucketJson {
   ])[]
 }
 
-/** Checks a bucket from a file, the database or another node; undefined if it is malformed. */
+/** Validates a bucket from a file, the database or a peer. Returns undefined if it is malformed. */
 export const parseBucket = shaped({
   sinceMs: 'integer',
   nodeId: 'text?',
@@ -32,20 +32,23 @@ export const parseBucket = shaped({
 }) as (value: unknown) => BucketJson | undefined
 
 interface TenantUsage {
-  /** Endpoints without a row, and requests that were refused before they had an endpoint. */
+  /**
+   * The usage of endpoints without their own row, and of requests rejected before an endpoint was
+   * resolved.
+   */
   readonly other: Usage
   readonly endpoints: Map<string, Usage>
 }
 
 /**
- * The counts of one process within one hour:
+ * One process's usage counts for one hour:
  *
  *     acme ─┬─ orders  912 requests …       the 1,000 endpoints with the most requests
  *           ├─ users   340 requests …
  *           └─ other    17 requests …       the rest, so that the total of a tenant is exact
  */
 export class UsageBucket {
-  /** When the count began, within the hour: milliseconds since 1970. */
+  /** When counting started within the hour, as Unix time in ms. */
   readonly sinceMs: number
   private readonly tenants = new Map<string, TenantUsage>()
   private endpointCount = 0
@@ -54,15 +57,15 @@ export class UsageBucket {
     this.sinceMs = sinceMs
   }
 
-  /** The end of the hour. */
+  /** The end of the bucket's hour. */
   get endMs(): number {
     return (Math.floor(this.sinceMs / HOUR_MS) + 1) * HOUR_MS
   }
 
   /**
-   * The counts to which the use of an endpoint is added. Add to them at once, since the next call
-   * may trim the row away. An endpoint gets a new row only if `isServed`, so that names which
-   * clients make up cannot fill the bucket.
+   * Returns the counters to increment for an endpoint. Update them immediately, since the next call
+   * may trim the row. An endpoint gets a new row only if `isServed`, so that clients cannot fill
+   * the bucket with made-up names.
    */
   of(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
     let tenant = this.tenants.get(tenantId)
@@ -81,7 +84,7 @@ export class UsageBucket {
     return usage
   }
 
-  /** Whether an endpoint that has only a tunnel, and no requests, may still get a row. */
+  /** Whether there is still room for a row for an endpoint that has a tunnel but no requests. */
   get hasRoom(): boolean {
     return this.endpointCount < ENDPOINTS_KEPT
   }
@@ -94,7 +97,7 @@ export class UsageBucket {
     return { sinceMs: this.sinceMs, tenants }
   }
 
-  /** Keeps the ENDPOINTS_KEPT busiest rows, and adds the rest to `other` of their tenants. */
+  /** Keeps the ENDPOINTS_KEPT busiest rows, and folds the rest into their tenant's `other` row. */
   private trim(): void {
     const counts = Array.from(this.tenants.values()).flatMap(({ endpoints }) =>
       Array.from(endpoints.values(), ({ requests }) => requests),
@@ -112,7 +115,10 @@ export class UsageBucket {
   }
 }
 
-/** The sum of all counts in a bucket. Of two copies, the newer one never has a lower weight. */
+/**
+ * Returns the sum of all counts in a bucket, which acts as its version: a newer copy never has a
+ * lower weight.
+ */
 export function weightOf({ tenants }: BucketJson): number {
   let weight = 0
   for (const [, other, endpoints] of tenants) {
@@ -123,7 +129,7 @@ export function weightOf({ tenants }: BucketJson): number {
   return weight
 }
 
-/** Each row of a bucket; `endpointId` is undefined for the rest of a tenant. */
+/** Yields each row of a bucket. `endpointId` is undefined for a tenant's `other` row. */
 export function* rowsOf({
   tenants,
 }: BucketJson): Generator<{ tenantId: string; endpointId: string | undefined; usage: Usage }> {

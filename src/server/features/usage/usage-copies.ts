@@ -7,7 +7,10 @@ import { HOUR_MS, parseBucket } from './usage-bucket.ts'
 import { INDEX_CALL, newestCopies, type BucketName, type UsageIndex } from './usage-index.ts'
 import { hourMsOf, KEPT_MS, type SentBucket, type UsageStore } from './usage-store.ts'
 
-/** Asks for buckets by id. The response has as many as fit in one batch, in the order asked. */
+/**
+ * RPC that fetches buckets by ID. The response holds as many as fit in one batch, in the requested
+ * order.
+ */
 const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly SentBucket[]>({
   name: 'usage.copy',
   parse: shaped({ ids: 'list' }),
@@ -16,7 +19,9 @@ const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly Sent
 
 const IDS_MAX = 1_000
 
-/** How often buckets are saved and copied. A node that is killed loses the counts since then. */
+/**
+ * How often buckets are saved and replicated. A killed node loses the counts since the last save.
+ */
 export const SAVE_MS = 60_000
 
 export interface UsageCopiesOptions extends Pick<
@@ -27,30 +32,30 @@ export interface UsageCopiesOptions extends Pick<
 }
 
 /**
- * Makes sure that two nodes have the newest copy of each bucket. The nodes form a ring in the order
- * of their ids:
+ * Replicates buckets so that two nodes have the newest copy of each. The nodes form a ring, ordered
+ * by ID:
  *
  *     n1 ──▶ n2 ──▶ n3 ──▶ n1
  *
- * Every minute, and whenever a node comes or goes, each node makes a round. It reads the indexes of
- * all reachable nodes, and fetches the buckets that only its predecessor has. So after a node is
- * lost, the next round restores the second copy of its buckets.
+ * Each node runs a replication round every minute, and whenever a node joins or leaves. It reads
+ * the indexes of all reachable nodes, and fetches the buckets that only its predecessor has. After
+ * a node is lost, the next round therefore restores the second copy of its buckets.
  *
- * A round also remembers the id of every bucket that it sees. If both holders are lost before the
- * next round, the counts are gone, but the id remains and the API reports a gap. The ids are only
- * in memory; nodes pass those of lost buckets on in their indexes.
+ * A round also records the ID of every bucket that it sees. If both holders are lost before the
+ * next round, the counts are gone, but the ID remains and the API reports a gap. These IDs are kept
+ * in memory only; nodes share the IDs of lost buckets through their indexes.
  */
 export class UsageCopies {
   readonly handler = handler(COPY_CALL, ({ ids }) => {
     const [batch = []] = this.options.store.batches(ids.map(String))
     return batch
   })
-  /** All buckets of the last two weeks that this node has heard of, by id. */
+  /** Every bucket from the last two weeks that this node has seen listed, by ID. */
   readonly known = new Map<string, BucketName>()
   /** The known buckets that no reachable node had in the last round. */
   lost: readonly BucketName[] = []
   private readonly options: UsageCopiesOptions
-  /** The ids of the nodes that were reachable at the last round, joined. */
+  /** The comma-separated IDs of the nodes that were reachable in the last round. */
   private nodeIds = ''
   private dueMs = 0
   private isBusy = false
@@ -59,7 +64,10 @@ export class UsageCopies {
     this.options = options
   }
 
-  /** Makes a round if one is due. `nowMs` is monotonic, `dateMs` is the date. Never rejects. */
+  /**
+   * Runs a round if one is due. `nowMs` is monotonic time and `dateMs` is wall-clock time. Never
+   * rejects.
+   */
   async tick(nowMs: number, dateMs: number): Promise<void> {
     const nodeIds = reachableIds(this.options.table).join()
     if (this.isBusy || (nodeIds === this.nodeIds && nowMs < this.dueMs)) return
@@ -69,7 +77,7 @@ export class UsageCopies {
   }
 
   /**
-   * Makes the round of a starting node, which fetches single copies from any node. Never rejects.
+   * Runs the startup round, which fetches under-replicated buckets from any node. Never rejects.
    */
   async restore(dateMs: number): Promise<void> {
     await this.round(dateMs, true)
@@ -77,7 +85,7 @@ export class UsageCopies {
 
   private async round(dateMs: number, takesAll: boolean): Promise<void> {
     const { calls, table, logger } = this.options
-    // The oldest hour is left out: nodes drop it at different moments, which would look like a
+    // Skip the oldest hour: nodes expire it at slightly different times, which would look like data
     // loss.
     const period = { fromMs: dateMs - KEPT_MS + HOUR_MS, toMs: dateMs + HOUR_MS }
     this.isBusy = true
@@ -85,7 +93,7 @@ export class UsageCopies {
       const { results } = await gather(calls, reachableIds(table), INDEX_CALL, period)
       this.remember(results, period.fromMs)
       await Promise.all(
-        Array.from(this.wanted(results, takesAll), async ([from, ids]) => this.fetch(from, ids)),
+        Array.from(this.selectBucketsToFetch(results, takesAll), async ([from, ids]) => this.fetch(from, ids)),
       )
     } catch (error) {
       logger.warn('usage not copied; retrying in a minute', { reason: describeError(error) })
@@ -104,8 +112,10 @@ export class UsageCopies {
     this.lost = [...this.known.values()].filter(({ id }) => !held.has(id))
   }
 
-  /** The ids of the buckets that this node has to fetch, by the node that has them. */
-  private wanted(indexes: readonly UsageIndex[], takesAll: boolean): Map<string, string[]> {
+  /**
+   * Returns the IDs of the buckets that this node should fetch, grouped by the node that has them.
+   */
+  private selectBucketsToFetch(indexes: readonly UsageIndex[], takesAll: boolean): Map<string, string[]> {
     const { nodeId, store } = this.options
     const takers = indexes.filter(({ copies }) => copies === 'takes').map((index) => index.nodeId)
     takers.sort()
@@ -128,7 +138,8 @@ export class UsageCopies {
         const bucket = parseBucket(batch.get(id))
         if (bucket !== undefined) store.hold(id, bucket)
       }
-      // Go on after the last bucket that came. If none came, the node has none of those asked for.
+      // Continue after the last bucket received. If none was received, the peer has none of the
+      // requested ones.
       next += asked.findLastIndex((id) => batch.has(id)) + 1 || asked.length
     }
     for (const id of ids) await store.save(id)

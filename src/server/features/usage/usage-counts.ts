@@ -1,23 +1,26 @@
-/** The order of the counts in a row, in files and between nodes. Add new columns at the end. */
+/** The column order of a row, both in files and on the wire. Add new columns at the end. */
 const COLUMNS = ['requests', 'receivedBytes', 'sentBytes', 'connectionMs', 'tunnelMs'] as const
 
 type Column = (typeof COLUMNS)[number]
 
-/** What was used: whole numbers that only grow. */
+/** Usage counters: integers that only increase. */
 export interface Usage extends Record<Column, number> {
-  /** Requests and connections that ended. */
+  /** The number of completed requests and connections. */
   requests: number
-  /** Bytes from clients, as the access log counts them: heads, bodies and connections. */
+  /**
+   * Bytes received from clients, as counted in the access log: request heads, bodies and connection
+   * data.
+   */
   receivedBytes: number
-  /** Bytes to clients: bodies of responses, and connections. */
+  /** Bytes sent to clients: response bodies and connection data. */
   sentBytes: number
-  /** How long requests and connections lasted, added up. */
+  /** The total duration of requests and connections. */
   connectionMs: number
-  /** How long tunnels were connected, added up. */
+  /** The total time that tunnels were connected. */
   tunnelMs: number
 }
 
-/** A Usage as JSON, in the order of COLUMNS. */
+/** The serialized form of a Usage, in COLUMNS order. */
 export type UsageRow = readonly number[]
 
 export function noUsage(): Usage {
@@ -32,7 +35,7 @@ export function rowOf(usage: Readonly<Usage>): UsageRow {
   return COLUMNS.map((column) => usage[column])
 }
 
-/** Reads a row. A value that is missing or is not an integer counts as 0. */
+/** Parses a row. A missing or non-integer value counts as 0. */
 export function usageOf(row: UsageRow): Usage {
   const usage = noUsage()
   for (const [i, column] of COLUMNS.entries()) {

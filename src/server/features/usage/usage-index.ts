@@ -3,29 +3,32 @@ import { defineCall } from '../../rpc/call.ts'
 import { hourMsOf, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {
-  /** Milliseconds since 1970. A period includes every hour that it overlaps. */
+  /** Unix time in ms. A period includes every hour that it overlaps. */
   readonly fromMs: number
   readonly toMs: number
 }
 
-/** The id of a bucket that is known to have existed, and the node that counted in it. */
+/** The ID of a bucket that is known to have existed, and the node that recorded it. */
 export interface BucketName {
   readonly id: string
   readonly nodeId: string
 }
 
-/** Lists a node's buckets of a period. Nodes of 0.2.0 send none of the optional members. */
+/** Lists a node's buckets for a period. 0.2.0 nodes omit all optional properties. */
 export interface UsageIndex {
   readonly nodeId: string
-  /** The buckets. The member has this name because nodes of 0.2.0 read it. */
+  /** The buckets. The property keeps this name for compatibility with 0.2.0 nodes. */
   readonly sheets: readonly BucketEntry[]
-  /** When the node's oldest bucket began, even if that is outside of the period. */
+  /** When the node's oldest bucket started, even if that is outside the period. */
   readonly sinceMs: number
-  /** The ids of the buckets in which its processes count now. */
+  /** The IDs of the buckets that the node's processes are currently writing to. */
   readonly counting?: readonly string[]
-  /** Buckets that may be lost. They are, unless the `sheets` of some index list them. */
+  /** Buckets that may be lost. They count as lost unless some index lists them in `sheets`. */
   readonly lost?: readonly BucketName[]
-  /** `takes`: the node gives and fetches copies. `gives`: it is leaving, and fetches none. */
+  /**
+   * The node's role in replication. `takes`: it serves and fetches copies. `gives`: it is shutting
+   * down and only serves them.
+   */
   readonly copies?: 'gives' | 'takes'
 }
 
@@ -41,7 +44,7 @@ interface NewestCopy {
   readonly holders: [UsageIndex, ...UsageIndex[]]
 }
 
-/** The newest copy of each bucket, by id. Its holders are in the order of `indexes`. */
+/** Finds the newest copy of each bucket, by ID. Holders are listed in the order of `indexes`. */
 export function newestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
   const newest = new Map<string, NewestCopy>()
   for (const index of indexes) {
@@ -57,18 +60,18 @@ export function newestCopies(indexes: readonly UsageIndex[]): Map<string, Newest
   return newest
 }
 
-/** Counts of a node that are missing, from `sinceMs` until its process or the hour ended. */
+/** A node's missing counts, from `sinceMs` until its process exited or the hour ended. */
 interface Gap {
   readonly nodeId: string
   readonly sinceMs: number
 }
 
 /**
- * The gaps, oldest first, and at most one for each node and hour. A gap has one of two causes:
+ * Finds the gaps, oldest first, with at most one per node and hour. A gap has one of two causes:
  *
- * - The newest copy of a bucket is open, but no process that responded counts in it. The process
- *   has died or is unreachable, and the counts since that copy are missing.
- * - A bucket is known, but no index has a copy. Its whole hour is missing.
+ * - The newest copy of a bucket is still open, but no responding process is writing to it. The
+ *   process has died or is unreachable, and the counts since that copy are missing.
+ * - A bucket is known to have existed, but no index has a copy. Its whole hour is missing.
  */
 export function gapsOf(indexes: readonly UsageIndex[]): Gap[] {
   const newest = newestCopies(indexes)

@@ -12,14 +12,17 @@ import { hourMsOf, UsageStore, type SentBucket } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
 import type { UsageTable } from './usage-table.ts'
 
-/** Asks a node to add up the buckets with these ids. */
+/** RPC that sums the buckets with the given IDs. */
 export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
   name: 'usage.sum',
   parse: shaped({ ids: 'list', tenant: 'text?', endpoint: 'text?' }),
   merge: 'primary',
 })
 
-/** Gives buckets to a node. Its own processes send it, and so does another node that leaves. */
+/**
+ * RPC that stores buckets on a node. Sent by the node's own processes, and by a peer that is
+ * shutting down.
+ */
 const KEEP_CALL = defineCall<readonly SentBucket[], void>({
   name: 'usage.keep',
   parse: (body) => (Array.isArray(body) ? (body as SentBucket[]) : undefined),
@@ -27,7 +30,7 @@ const KEEP_CALL = defineCall<readonly SentBucket[], void>({
   merge: 'primary',
 })
 
-/** Asks each process of the caller's own node for its bucket of this hour. */
+/** RPC that fetches the current hour's bucket from each process of the local node. */
 const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   name: 'usage.hour',
   parse: noBody,
@@ -35,10 +38,13 @@ const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   merge: (results) => results.flat(),
 })
 
-/** How often the node checks whether a round of UsageCopies is due. */
+/** How often the node checks whether a replication round is due. */
 const TICK_MS = 1_000
 
-/** How many endpoints a response to SUM_CALL lists: the busiest ones. Its tenants are complete. */
+/**
+ * The maximum number of endpoints (the busiest) in a SUM_CALL response. Tenants are never
+ * truncated.
+ */
 const ENDPOINTS_SENT = 5_000
 
 interface SumRequest extends UsageFilter {
@@ -46,8 +52,8 @@ interface SumRequest extends UsageFilter {
 }
 
 /**
- * Connects the meter of a process to the ledger of its node. `handler` responds when the ledger
- * asks for the current bucket, `send` sends that bucket unasked, and `end` sends its final copy.
+ * Connects a process's meter to its node's ledger. `handler` serves the ledger's requests for the
+ * current bucket, `send` pushes that bucket, and `end` pushes its final copy.
  */
 export function meterReporter(
   { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
@@ -59,10 +65,11 @@ export function meterReporter(
     [UsageStore.idOf(bucket, processId), { ...bucket, nodeId }],
   ]
   const read = () => ({ ...meter.read(), openAtMs: hasEnded ? undefined : Date.now() })
-  // The call fails only when the primary process is gone, and then this process ends, too.
+  // The RPC fails only if the primary process is gone, in which case this process exits too.
   const send = async (bucket: BucketJson = read()) =>
     calls.call(nodeId, KEEP_CALL, sent(bucket)).catch(() => {})
-  // The new hour's bucket is sent at once, because only the loss of a known bucket shows as a gap.
+  // Also send the new hour's bucket right away, because a lost bucket only shows as a gap if it was
+  // known.
   meter.onHourEnd((bucket) => void send(bucket).then(async () => send()))
   const end = async () => {
     hasEnded = true
@@ -73,21 +80,24 @@ export function meterReporter(
 
 interface UsageLedgerOptions extends UsageCopiesOptions {
   readonly database?: UsageTable | undefined
-  /** Buckets age by this time, so that a fast clock erases none (`RecordStore.certainMs`). */
+  /**
+   * The clock used to expire buckets, so that a fast local clock cannot erase any
+   * (`RecordStore.certainMs`).
+   */
   readonly certainMs: () => number
 }
 
 /**
- * Collects the buckets of a node's processes, and keeps them across restarts and departures. It
- * runs in the primary process.
+ * Collects the buckets of a node's processes, and preserves them when the node restarts or leaves
+ * the cluster. It runs in the primary process.
  *
  *     meter ─ every minute ─▶ store ─┬─▶ files in `state_dir`
- *                                    ├─▶ the database of `state_url`
- *                                    └─▶ a second node (usage-copies.ts)
+ *                                    ├─▶ the `state_url` database
+ *                                    └─▶ a second node (usage-replicator.ts)
  *
- * A node that stops saves its final counts, and hands its buckets to another node. A node that is
- * killed loses what it counted since the last save; if its disk is lost too, since the last copy.
- * The newest copy of its bucket then stays open, which `gapsOf` reports.
+ * On graceful shutdown, a node saves its final counts and hands its buckets over to a peer. A
+ * killed node loses its counts since the last save or, if its disk is lost too, since the last
+ * replication. The newest copy of its bucket then stays open, which `findGaps` reports.
  */
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
@@ -111,20 +121,23 @@ export class UsageLedger {
     ]
   }
 
-  /** Reads what is in `state_dir`, and begins to save. */
+  /** Loads the buckets from `state_dir` and starts periodic saving. */
   async load(): Promise<void> {
     await this.options.store.load()
     this.timers.push(setInterval(() => void this.save(), SAVE_MS).unref())
   }
 
-  /** Fetches the buckets that only one node has, and begins the regular rounds of copying. */
+  /** Fetches the buckets that only one node has, and starts periodic replication. */
   async restore(): Promise<void> {
     const tick = () => void this.copies.tick(performance.now(), Date.now())
     this.timers.push(setInterval(tick, TICK_MS).unref())
     await Promise.all([this.save(), this.copies.restore(Date.now())])
   }
 
-  /** Saves the final counts and hands all buckets to another node, since this disk may go away. */
+  /**
+   * Saves the final counts and hands all buckets over to a peer, since this node's disk may not
+   * survive.
+   */
   async close(): Promise<void> {
     this.isClosing = true
     for (const timer of this.timers) clearInterval(timer)
@@ -132,11 +145,14 @@ export class UsageLedger {
     await this.handOver()
   }
 
-  /** Saves the current buckets and drops old ones. Never rejects: the next save makes up for it. */
+  /**
+   * Saves the current buckets and drops expired ones. Never rejects, since the next save catches
+   * up.
+   */
   private async save(): Promise<void> {
     const { store, database, certainMs, logger } = this.options
     try {
-      await this.keep(await this.counted())
+      await this.keep(await this.collectCurrent())
       await database?.save(store, Date.now(), certainMs())
     } catch (error) {
       logger.error('usage not saved', { reason: describeError(error) })
@@ -144,21 +160,21 @@ export class UsageLedger {
     await store.forget(certainMs())
   }
 
-  /** The current bucket of each process. While the node closes, they are marked as final. */
-  private async counted(): Promise<readonly SentBucket[]> {
+  /** Collects each process's current bucket. During shutdown they are marked as final. */
+  private async collectCurrent(): Promise<readonly SentBucket[]> {
     const { nodeId, calls } = this.options
     const buckets = await calls.call(nodeId, HOUR_CALL, null)
     if (!this.isClosing) return buckets
     return Array.from(buckets, ([id, bucket]) => [id, { ...bucket, openAtMs: undefined }])
   }
 
-  /** Lists this node's buckets, after it has fetched the current ones from its processes. */
+  /** Lists this node's buckets, after collecting the current ones from its processes. */
   private async index({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
     const { nodeId, store } = this.options
-    const counted = await this.counted()
+    const counted = await this.collectCurrent()
     for (const [id, bucket] of counted) store.hold(id, bucket)
-    // For its own query the node lists every bucket that it knows of, and `gapsOf` picks those that
-    // nobody has. So a loss shows at once, and not only after the next round of UsageCopies.
+    // For a local query, list every known bucket and let `findGaps` pick those that no node has. A
+    // loss then shows up immediately, rather than after the next replication round.
     const names = callerId === nodeId ? [...this.copies.known.values()] : this.copies.lost
     return {
       nodeId,
@@ -175,7 +191,7 @@ export class UsageLedger {
     for (const id of ids) {
       const bucket = this.options.store.get(String(id))
       if (bucket !== undefined) sum.addBucket(bucket, filter)
-      // Adding up two weeks of buckets takes a while, so requests get a turn after each one.
+      // Summing two weeks of buckets takes a while, so yield to the event loop after each one.
       await nextTick()
     }
     return sum.toJson(ENDPOINTS_SENT)
@@ -187,7 +203,10 @@ export class UsageLedger {
     await Promise.all(buckets.map(async ([id]) => store.save(id)))
   }
 
-  /** Tries one node after the other until one has taken all buckets. Leaving nodes come last. */
+  /**
+   * Tries each peer in turn until one has accepted all buckets. Peers that are also leaving are
+   * tried last.
+   */
   private async handOver(): Promise<void> {
     const { nodeId, table, logger, store, database } = this.options
     const peers = [...table.nodes()]
@@ -202,10 +221,10 @@ export class UsageLedger {
       }
     }
     if (reason === undefined || store.isDurable || database !== undefined) return
-    logger.info('usage ends with this node: no other node keeps it', { reason })
+    logger.info('usage data lost on shutdown: no other node accepted it', { reason })
   }
 
-  /** Sends the buckets that the other node lacks, or has older copies of. */
+  /** Sends a peer the buckets that it lacks or has older copies of. */
   private async handTo(nodeId: string): Promise<void> {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }

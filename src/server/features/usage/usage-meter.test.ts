@@ -21,7 +21,7 @@ function usageIn(bucket: BucketJson): Record<string, Partial<Usage>> {
   )
 }
 
-test('UsageMeter: a request counts for its endpoint, a refused one for its tenant', () => {
+test('UsageMeter: attributes a request to its endpoint, and a rejected request to its tenant', () => {
   const meter = new UsageMeter()
   const use = { requestBytes: 10, responseBytes: 20, durationMs: 1.6 }
   meter.finished({ request: SHOP, attempts: 1 }, use)
@@ -36,14 +36,14 @@ test('UsageMeter: a request counts for its endpoint, a refused one for its tenan
   })
 })
 
-test('UsageMeter: it counts in the right hour again when a fast clock is set back', () => {
+test('UsageMeter: returns to the correct hour when a fast clock is set back', () => {
   vi.setSystemTime(Date.parse('2028-07-01T12:00:00Z'))
   const meter = new UsageMeter()
   vi.setSystemTime(START)
   expect(meter.read().sinceMs).toBe(START)
 })
 
-test('UsageMeter: a connection and a tunnel count in each hour that they last', () => {
+test("UsageMeter: splits a connection's and a tunnel's usage across the hours that they span", () => {
   const meter = new UsageMeter()
   const hours: BucketJson[] = []
   meter.onHourEnd((bucket) => hours.push(bucket))
@@ -69,7 +69,7 @@ test('UsageMeter: a connection and a tunnel count in each hour that they last', 
   })
 })
 
-test('UsageMeter: of many endpoints the busiest keep a row, and nothing is lost', () => {
+test('UsageMeter: with many endpoints, the busiest keep their rows and the totals stay exact', () => {
   const meter = new UsageMeter()
   const use = { requestBytes: 1, responseBytes: 0, durationMs: 0 }
   const ask = (i: number) => meter.finished({ request: { endpointId: `e${i}` }, attempts: 1 }, use)

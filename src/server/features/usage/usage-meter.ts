@@ -2,41 +2,44 @@ import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.t
 import type { Usage } from './usage-counts.ts'
 import { HOUR_MS, UsageBucket, type BucketJson } from './usage-bucket.ts'
 
-/** A request of the proxy port. The object's identity links `connected` to `finished`. */
+/**
+ * A request on the proxy port. The same object is passed to `connected` and `finished`, which links
+ * the two calls.
+ */
 interface Request {
   readonly tenantId?: string | undefined
-  /** Undefined if the request was refused before it had an endpoint. */
+  /** Undefined if the request was rejected before an endpoint was resolved. */
   readonly endpointId: string | undefined
 }
 
 interface Counted {
   readonly request: Request
-  /** How many upstreams were tried; 0 if the request was refused or found none. */
+  /** The number of upstreams tried; 0 if the request was rejected or there were none. */
   readonly attempts: number
 }
 
 interface OpenConnection {
-  /** Returns what the connection has used since it began. */
+  /** Returns the connection's total usage so far. */
   readonly read: () => RequestUse
-  /** The part of that which is already in a bucket. */
+  /** The part of that usage that has already been added to a bucket. */
   counted: RequestUse
 }
 
 interface OpenTunnel {
   readonly tenantId: string
   readonly endpointId: string
-  /** On the clock of `performance.now()`. */
+  /** A `performance.now()` timestamp. */
   countedUntilMs: number
 }
 
 const NO_USE: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
 
 /**
- * Counts what tenants and endpoints use of this process, in a bucket for each hour.
+ * Meters the usage of tenants and endpoints in this process, in one bucket per hour.
  *
- * A request counts when it ends. Connections and tunnels may last for days, so what they have used
- * so far is added whenever the bucket is read, and when its hour ends. The meter has no timer: it
- * notices the end of an hour at the next read, or when a request or tunnel ends.
+ * A request is counted when it completes. Connections and tunnels may last for days, so their usage
+ * so far is added whenever the bucket is read and when its hour ends. The meter has no timer: it
+ * detects the end of an hour on the next read, or when a request or tunnel finishes.
  */
 export class UsageMeter implements RequestWatcher {
   readonly isActive = true
@@ -45,12 +48,12 @@ export class UsageMeter implements RequestWatcher {
   private readonly tunnels = new Set<OpenTunnel>()
   private hourEnded: (bucket: BucketJson) => void = () => {}
 
-  /** Sets the function that gets the final copy of each bucket after its hour. */
+  /** Sets the callback that receives the final copy of each bucket when its hour ends. */
   onHourEnd(handler: (bucket: BucketJson) => void): void {
     this.hourEnded = handler
   }
 
-  /** A copy of this hour's bucket. */
+  /** Returns a snapshot of the current hour's bucket. */
   read(): BucketJson {
     this.rollOver()
     this.countOpen()
@@ -70,7 +73,9 @@ export class UsageMeter implements RequestWatcher {
     this.connections.set(request, { read, counted: NO_USE })
   }
 
-  /** Begins to count the time of a tunnel. Call the returned function when the tunnel ends. */
+  /**
+   * Starts metering a tunnel's connected time. Call the returned function when the tunnel closes.
+   */
   tunnelOpened(tenantId: string, endpointId: string): () => void {
     const tunnel = { tenantId, endpointId, countedUntilMs: performance.now() }
     this.tunnels.add(tunnel)
@@ -81,7 +86,7 @@ export class UsageMeter implements RequestWatcher {
     }
   }
 
-  /** Begins the next bucket if the hour is over, or if the clock was set back by more than one. */
+  /** Starts a new bucket if the hour is over, or if the clock was set back by more than an hour. */
   private rollOver(): void {
     const leftMs = this.bucket.endMs - Date.now()
     if (leftMs > 0 && leftMs <= 2 * HOUR_MS) return
@@ -90,7 +95,7 @@ export class UsageMeter implements RequestWatcher {
     this.bucket = new UsageBucket(Date.now())
   }
 
-  /** Adds what open connections and tunnels have used since they were last counted. */
+  /** Adds the usage of open connections and tunnels since they were last counted. */
   private countOpen(): void {
     for (const [request, connection] of this.connections) {
       const use = connection.read()
@@ -112,10 +117,10 @@ export class UsageMeter implements RequestWatcher {
   }
 }
 
-/** Adds the difference between `use` and the part of it that is `counted` already. */
+/** Adds the part of `use` that is not already in `counted`. */
 function addUse(usage: Usage, use: RequestUse, counted: RequestUse): void {
   usage.receivedBytes += use.requestBytes - counted.requestBytes
   usage.sentBytes += use.responseBytes - counted.responseBytes
-  // Rounding the totals, and not their difference, keeps rounding errors from adding up.
+  // Round the totals rather than their difference, so that rounding errors do not accumulate.
   usage.connectionMs += Math.round(use.durationMs) - Math.round(counted.durationMs)
 }

@@ -14,48 +14,48 @@ import { parseTime } from '../../admin/api/parse-time.ts'
 import type { UsageFilter } from './usage-sum.ts'
 
 const counts = {
-  requests: integer('Requests and connections that ended.'),
-  received_bytes: integer('Bytes from clients: heads and bodies of requests, and connections.'),
-  sent_bytes: integer('Bytes to clients: bodies of responses, and connections.'),
-  connection_seconds: integer('How long requests and connections lasted, added up.'),
-  tunnel_seconds: integer('How long tunnels were connected, added up.'),
+  requests: integer('The number of completed requests and connections.'),
+  received_bytes: integer('Bytes received from clients: request heads, request bodies and connection data.'),
+  sent_bytes: integer('Bytes sent to clients: response bodies and connection data.'),
+  connection_seconds: integer('The total duration of requests and connections.'),
+  tunnel_seconds: integer('The total time that tunnels were connected.'),
 }
 
-const tenantUsage = object('TenantUsage', 'What a tenant has used.', {
-  tenant_id: text('The tenant; empty for everything outside of tenants.'),
+const tenantUsage = object('TenantUsage', "A tenant's usage.", {
+  tenant_id: text('The tenant ID; empty for usage that belongs to no tenant.'),
   ...counts,
 })
 
-const endpointUsage = object('EndpointUsage', 'What an endpoint has used.', {
-  tenant_id: text('The tenant of the endpoint; empty outside of tenants.'),
-  endpoint_id: text('The endpoint.'),
+const endpointUsage = object('EndpointUsage', "An endpoint's usage.", {
+  tenant_id: text("The endpoint's tenant; empty if it has none."),
+  endpoint_id: text('The endpoint ID.'),
   ...counts,
 })
 
-const gap = object('UsageGap', 'Counts that no node in reach has.', {
-  node_id: text('The node that counted.'),
-  since: time('Counts are missing from this time on: a minute of them after a crash.'),
+const gap = object('UsageGap', 'Usage data that no reachable node has.', {
+  node_id: text('The node that recorded the missing data.'),
+  since: time('When the gap starts. After a crash, up to a minute of data is missing.'),
 })
 
-const usage = object('Usage', 'What was used on all nodes.', {
-  from: time('The beginning of the first hour that is counted.'),
-  to: time('The end of the last one, which may still go on.'),
-  counted_since: time('The first count of any node. Nothing is known of the time before.'),
-  total: object('', 'Everything.', counts),
-  tenants: list('The tenants, the one with the most requests first.', tenantUsage),
+const usage = object('Usage', 'The usage across all nodes.', {
+  from: time('The start of the first hour included.'),
+  to: time('The end of the last hour included, which may be in the future.'),
+  counted_since: time('When the earliest data on any node was recorded. Nothing is known about earlier usage.'),
+  total: object('', 'The overall total.', counts),
+  tenants: list('The tenants, sorted by request count in descending order.', tenantUsage),
   endpoints: list('The endpoints with the most requests.', endpointUsage),
-  gaps: list('What the total lacks, the oldest first. Empty when nothing is known to lack.', gap),
-  missing_nodes: list('Nodes that did not respond: their last counts are missing.', missingNode),
+  gaps: list('Known gaps in the data, oldest first. Empty if no data is known to be missing.', gap),
+  missing_nodes: list('Nodes that did not respond. Their most recent usage is missing.', missingNode),
 })
 
 export type UsageDocument = ValueOf<typeof usage>
 export type UsageCountsDocument = UsageDocument['total']
 
 export interface UsageSearch extends UsageFilter {
-  /** Milliseconds since 1970; undefined for all that is known. */
+  /** Unix time in ms, or undefined for all available data. */
   readonly fromMs: number | undefined
   readonly toMs: number | undefined
-  /** Endpoints in the response. */
+  /** The maximum number of endpoints in the response. */
   readonly limit: number
 }
 
@@ -68,18 +68,20 @@ const getUsage = operation({
   method: 'GET',
   path: '/usage',
   scope: 'read',
-  summary: 'What tenants and endpoints have used, by the hour, for two weeks.',
+  summary: 'Returns the usage of tenants and endpoints, which is recorded per hour and kept for two ' +
+    'weeks.',
   description:
-    'The counts are those of the access logs of the proxy port. Whole hours are counted, in UTC: ' +
-    'each that has begun between `from` and `to`, and the one of `from`.',
+    "The counts match the proxy port's access logs. The period is rounded to whole UTC " +
+      'hours: it includes the hour that contains `from`, and every hour that starts between ' +
+      '`from` and `to`.',
   query: {
-    from: optional(time('The first hour. Default: two weeks ago.')),
-    to: optional(time('The end. Default: now.')),
+    from: optional(time('The start of the period. Defaults to two weeks ago.')),
+    to: optional(time('The end of the period. Defaults to now.')),
     tenant: optional(
-      mayBeEmpty(text('Only this tenant; empty for everything outside of tenants.')),
+      mayBeEmpty(text('Only this tenant; empty for usage that belongs to no tenant.')),
     ),
     endpoint: optional(mayBeEmpty(text('Only endpoints with this name.'))),
-    limit: integer('How many endpoints.', { minimum: 0, maximum: 1_000, default: 100 }),
+    limit: integer('The maximum number of endpoints to return.', { minimum: 0, maximum: 1_000, default: 100 }),
   },
   response: usage,
   respond: async (source: UsageSource, { query: { from, to, ...search } }) => {

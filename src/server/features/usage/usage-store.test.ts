@@ -21,7 +21,7 @@ async function storeInFolder() {
   return { folder, logger, store: new UsageStore({ folder, logger }) }
 }
 
-test('UsageStore: of two copies the newer one stays', () => {
+test('UsageStore: keeps the newer of two copies', () => {
   const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
   const [id, newer] = bucketOf(NOON, 5)
   for (const requests of [4, 5, 3]) store.hold(id, bucketOf(NOON, requests)[1])
@@ -29,7 +29,7 @@ test('UsageStore: of two copies the newer one stays', () => {
   expect(() => store.hold('../../etc/passwd', newer)).toThrow('has the id')
 })
 
-test('UsageStore: a period has the hours that begin in it', () => {
+test('UsageStore: a period includes the hours that start within it', () => {
   const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
   for (let hour = 0; hour < 4; hour++) store.hold(...bucketOf(NOON + hour * HOUR_MS + 1, 1))
   const hours = (fromMs: number, toMs: number) =>
@@ -38,7 +38,7 @@ test('UsageStore: a period has the hours that begin in it', () => {
   expect(hours(0, NOON + HOUR_MS + 1)).toEqual(['12', '13'])
 })
 
-test('UsageStore: a new process has what was saved; a broken file costs only itself', async () => {
+test('UsageStore: reloads saved buckets after a restart, and skips only a corrupt file', async () => {
   const { folder, logger, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON, 5)
   store.hold(id, bucket)
@@ -54,7 +54,7 @@ test('UsageStore: a new process has what was saved; a broken file costs only its
   expect(await readdir(folder)).toContain(broken)
 })
 
-test('UsageStore: a file has its format, and a newer one is refused', async () => {
+test('UsageStore: files carry a format version, and a newer version is rejected', async () => {
   const { folder, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON, 5)
   const path = join(folder, `${id}.json`)
@@ -65,7 +65,7 @@ test('UsageStore: a file has its format, and a newer one is refused', async () =
   await expect(store.load()).rejects.toThrow(`${path} has format 2`)
 })
 
-test('UsageStore: two weeks are kept, and less of too much', async () => {
+test('UsageStore: retains two weeks of data, or less when over the memory limit', async () => {
   const { folder, logger, store } = await storeInFolder()
   const times = [NOON - KEPT_MS - HOUR_MS, NOON - KEPT_MS, NOON]
   const ids = times.map((timeMs) => bucketOf(timeMs, 1)[0])
@@ -80,7 +80,7 @@ test('UsageStore: two weeks are kept, and less of too much', async () => {
   expect(await readdir(folder)).toEqual([`${ids[2]}.json`])
 })
 
-test('UsageStore: a file that cannot be written or removed is only logged', async () => {
+test('UsageStore: only logs a failure to write or remove a file', async () => {
   const { folder, logger, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON - KEPT_MS - HOUR_MS, 1)
   // A folder in its place refuses both, also to root.

@@ -5,69 +5,73 @@ import { describeError, errorCode } from '../../../std/errors.ts'
 import { StateFile } from '../../records/state-file.ts'
 import { HOUR_MS, parseBucket, weightOf, type BucketJson } from './usage-bucket.ts'
 
-/** How long usage is kept. */
+/** How long usage data is retained. */
 export const KEPT_MS = 14 * 24 * HOUR_MS
 
-/** The memory for all buckets. Beyond it, `forget` drops the oldest ones. */
+/** The memory limit for all buckets. Above it, `evict` drops the oldest. */
 const BYTES_MAX = 64 * 1_024 * 1_024
 
-/** How many bytes of buckets go into one call. A larger bucket goes alone. */
+/** The maximum size of one RPC batch. A bucket larger than this is sent on its own. */
 const BATCH_BYTES = 1_024 * 1_024
 
 /**
- * A bucket's id is its hour in UTC and a random id of the process that counted:
- * `2026-07-01T12.0123456789abcdef`. So ids sort by time, and can be compared with `hourOf`.
+ * A bucket ID consists of its hour in UTC and a random ID of the process that recorded it:
+ * `2026-07-01T12.0123456789abcdef`. IDs therefore sort by time, and can be compared with the result
+ * of `formatHour`.
  */
 const BUCKET_ID = /^\d{4}-\d\d-\d\dT\d\d\.[0-9a-f]{16}$/
 const HOUR_LENGTH = '2026-07-01T12'.length
 const FILE_END = '.json'
 
-/** Describes a copy of a bucket without its counts. That is enough to tell which copy is newer. */
+/** The metadata of one copy of a bucket, which is enough to tell which of two copies is newer. */
 export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
   readonly id: string
-  /** See `weightOf`. */
+  /** See `computeWeight`. */
   readonly weight: number
 }
 
 export type SentBucket = readonly [id: string, bucket: BucketJson]
 
 /**
- * Whether `copy` is newer: it has a higher weight, or the same weight and was made later. A final
- * copy is later than any open one, and any copy is newer than none.
+ * Whether `copy` is newer than `other`: it has a higher weight, or the same weight and was taken
+ * later. A final copy counts as later than any open one, and any copy is newer than none.
  */
 export function isNewer(copy: BucketEntry, than: BucketEntry | undefined): boolean {
   if (copy.weight !== than?.weight) return copy.weight > (than?.weight ?? -1)
   return (copy.openAtMs ?? Infinity) > (than.openAtMs ?? Infinity)
 }
 
-/** When the hour of a bucket began; NaN for an id of another form. */
+/** Returns the start of a bucket's hour, or NaN for a malformed ID. */
 export function hourMsOf(id: string): number {
   return Date.parse(`${id.slice(0, HOUR_LENGTH)}:00:00Z`)
 }
 
 interface HeldBucket extends BucketEntry {
   readonly sinceMs: number
-  /** The bucket as JSON. A Buffer is smaller than objects, and the garbage collector skips it. */
+  /**
+   * The serialized bucket. A Buffer is smaller than the parsed objects, and the garbage collector
+   * does not scan it.
+   */
   readonly json: Buffer
 }
 
 interface UsageStoreOptions {
-  /** A folder for the buckets; '' for memory only. */
+  /** The directory for bucket files, or '' to keep them in memory only. */
   readonly folder: string
   readonly logger: Logger
   readonly bytesMax?: number
 }
 
 /**
- * The buckets that a node has of the last two weeks: its own, and copies of other nodes' buckets.
- * All are in memory. With a folder, `save` also writes a bucket to a file of its own.
+ * Stores a node's buckets for the last two weeks: its own, and replicas of other nodes' buckets.
+ * All are kept in memory. If a directory is set, `save` also writes each bucket to its own file.
  */
 export class UsageStore {
   private readonly options: UsageStoreOptions
   private readonly buckets = new Map<string, HeldBucket>()
   private readonly files = new Map<string, StateFile>()
   private bytes = 0
-  /** The id of the bucket that `forget` dropped last. */
+  /** The ID of the most recently evicted bucket. */
   private droppedId = ''
 
   constructor(options: UsageStoreOptions) {
@@ -78,17 +82,20 @@ export class UsageStore {
     return `${hourOf(sinceMs)}.${processId}`
   }
 
-  /** Whether the buckets outlive the process. */
+  /** Whether the buckets are persisted to disk. */
   get isDurable(): boolean {
     return this.options.folder !== ''
   }
 
-  /** When the oldest bucket began, in milliseconds since 1970; Infinity without buckets. */
+  /** When the oldest bucket started, as Unix time in ms. Infinity if there are no buckets. */
   get sinceMs(): number {
     return Math.min(...Array.from(this.buckets.values(), ({ sinceMs }) => sinceMs))
   }
 
-  /** The buckets whose hours overlap the time from `fromMs` to just before `toMs`. */
+  /**
+   * Lists the buckets whose hours overlap the range from `fromMs` (inclusive) to `toMs`
+   * (exclusive).
+   */
   entries(fromMs: number, toMs: number): BucketEntry[] {
     const [first, end] = [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
@@ -96,7 +103,7 @@ export class UsageStore {
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
   }
 
-  /** The ids of the buckets of these hours that `others` lacks, or has older copies of. */
+  /** Returns the IDs of the buckets in this period that `others` lacks or has older copies of. */
   newerThan(others: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
     const theirs = new Map(others.map((entry) => [entry.id, entry]))
     const newer = this.entries(fromMs, toMs).filter((entry) => isNewer(entry, theirs.get(entry.id)))
@@ -104,8 +111,9 @@ export class UsageStore {
   }
 
   /**
-   * Whether a copy is worth fetching: it is newer than the one here, and not as old as the buckets
-   * that were dropped. Without the second check, a full store would fetch and drop them in turn.
+   * Whether a copy is worth fetching: it must be newer than the local one, and more recent than any
+   * evicted bucket. Without the second check, a full store would keep fetching and evicting the
+   * same buckets.
    */
   wants(copy: BucketEntry): boolean {
     return copy.id > this.droppedId && isNewer(copy, this.buckets.get(copy.id))
@@ -116,7 +124,7 @@ export class UsageStore {
     return held === undefined ? undefined : (JSON.parse(held.json.toString()) as BucketJson)
   }
 
-  /** Yields the buckets with these ids in batches, one for each call. Unknown ids are skipped. */
+  /** Yields the buckets with these IDs in RPC-sized batches. Unknown IDs are skipped. */
   *batches(ids: readonly string[]): Generator<SentBucket[]> {
     let batch: SentBucket[] = []
     let bytes = 0
@@ -134,7 +142,9 @@ export class UsageStore {
     if (batch.length > 0) yield batch
   }
 
-  /** Keeps a bucket in memory if it is newer than the copy here. Throws for a malformed id. */
+  /**
+   * Stores a bucket in memory if it is newer than the local copy. Throws if the ID is malformed.
+   */
   hold(id: string, bucket: BucketJson): void {
     if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
     const { sinceMs, nodeId, openAtMs } = bucket
@@ -147,7 +157,8 @@ export class UsageStore {
   }
 
   /**
-   * Writes a bucket to its file. Never rejects: a failure is logged, and memory keeps the bucket.
+   * Writes a bucket to its file. Never rejects: a failure is logged, and the bucket stays in
+   * memory.
    */
   async save(id: string): Promise<void> {
     const { folder, logger } = this.options
@@ -164,8 +175,9 @@ export class UsageStore {
   }
 
   /**
-   * Reads the files. An unreadable file is logged and left alone, because usage must not keep a
-   * node from serving. Rejects if the folder cannot be used, or for a file of a later release.
+   * Loads the bucket files. An unreadable file is logged and skipped, because usage data must not
+   * stop a node from serving. Rejects if the directory is unusable, or if a newer release wrote a
+   * file.
    */
   async load(): Promise<void> {
     const { folder, logger } = this.options
@@ -184,21 +196,24 @@ export class UsageStore {
     }
   }
 
-  /** Drops buckets after two weeks, and the oldest ones while memory is exceeded. Never rejects. */
+  /**
+   * Drops buckets older than two weeks, then the oldest ones while over the memory limit. Never
+   * rejects.
+   */
   async forget(nowMs: number): Promise<void> {
     const { bytesMax = BYTES_MAX, folder, logger } = this.options
     const oldest = hourOf(nowMs - KEPT_MS)
     for (const id of [...this.buckets.keys()].toSorted()) {
       const isTooOld = id < oldest
       if (!isTooOld && this.bytes <= bytesMax) return
-      if (!isTooOld) logger.warn('usage dropped before its time: too much of it', { bucket: id })
+      if (!isTooOld) logger.warn('usage data evicted early: memory limit exceeded', { bucket: id })
       this.bytes -= this.buckets.get(id)?.json.length ?? 0
       this.buckets.delete(id)
       this.files.delete(id)
       this.droppedId = id
       if (!this.isDurable) continue
       const path = join(folder, id + FILE_END)
-      // A file that cannot be removed is read again at the next start, and dropped again.
+      // A file that cannot be removed is loaded and evicted again after the next restart.
       await rm(path, { force: true }).catch((error: unknown) => {
         logger.error('old usage not removed', { path, reason: describeError(error) })
       })
@@ -209,10 +224,13 @@ export class UsageStore {
 async function readBucket(file: StateFile): Promise<BucketJson> {
   const bucket = parseBucket(await file.read())
   if (bucket !== undefined) return bucket
-  throw file.damaged('it is not a bucket of usage')
+  throw file.damaged('it is not a usage bucket')
 }
 
-/** The hour in UTC, as `2026-07-01T12`. Such texts sort by time and are valid in file names. */
+/**
+ * Formats the hour in UTC, as in `2026-07-01T12`. These strings sort by time and are valid in file
+ * names.
+ */
 export function hourOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, HOUR_LENGTH)
 }

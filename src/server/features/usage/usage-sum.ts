@@ -3,19 +3,19 @@ import { routeKeyOf } from '../../tenants/route-key.ts'
 import { rowsOf, type BucketJson } from './usage-bucket.ts'
 import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
 
-/** Restricts a sum to one tenant or one endpoint id. An empty filter takes everything. */
+/** Restricts a sum to one tenant or one endpoint ID. An empty filter matches everything. */
 export interface UsageFilter {
   readonly tenant?: string | undefined
   readonly endpoint?: string | undefined
 }
 
-/** A sum as JSON, for other nodes. */
+/** The serialized form of a UsageSum, as sent between nodes. */
 export interface UsageSumJson {
   readonly tenants: readonly (readonly [tenantId: string, row: UsageRow])[]
   readonly endpoints: readonly (readonly [RouteKey, UsageRow])[]
 }
 
-/** The usage of several hours and nodes. */
+/** Aggregates usage across hours and nodes. */
 export class UsageSum {
   readonly total = noUsage()
   private readonly tenants = new Map<string, Usage>()
@@ -35,7 +35,7 @@ export class UsageSum {
     for (const [routeKey, row] of endpoints) add(this.endpoints, routeKey, usageOf(row))
   }
 
-  /** All tenants, sorted by their requests, most first. */
+  /** Returns all tenants, sorted by request count in descending order. */
   busiestTenants(): [tenantId: string, usage: Usage][] {
     return busiest(this.tenants)
   }
@@ -44,7 +44,7 @@ export class UsageSum {
     return busiest(this.endpoints).slice(0, count)
   }
 
-  /** The sum with all tenants, but only the `endpointCount` busiest endpoints. */
+  /** Serializes the sum with all tenants, but only the `endpointCount` busiest endpoints. */
   toJson(endpointCount: number): UsageSumJson {
     const endpoints = this.busiestEndpoints(endpointCount)
     return {

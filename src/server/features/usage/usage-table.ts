@@ -5,16 +5,19 @@ import type { Period, UsageIndex } from './usage-index.ts'
 import { type BucketEntry, type UsageStore, KEPT_MS, hourOf } from './usage-store.ts'
 import type { UsageFilter, UsageSum } from './usage-sum.ts'
 
-/** The id of the database in an index and in `missing_nodes`, in place of a node's id. */
+/** The pseudo node ID that stands for the database in indexes and in `missing_nodes`. */
 export const DATABASE_ID = '(database)'
 
-/** The buckets of one query. Queries stay short, because records use the same connection. */
+/**
+ * The maximum number of buckets per query. Queries are kept short because records share the
+ * connection.
+ */
 const BUCKETS_MAX = 10
 
 const INDEX = `
   SELECT id, node_id, since_ms, open_at_ms, weight FROM piko_usage WHERE id >= $1 AND id < $2`
 
-/** Replaces a row only by a newer copy. The condition must agree with `isNewer`. */
+/** An upsert that replaces a row only with a newer copy. The condition must match `isNewer`. */
 const PUT = `
   INSERT INTO piko_usage AS held (id, node_id, since_ms, open_at_ms, weight, bucket)
   VALUES ($1, $2, $3, $4, $5, $6)
@@ -23,7 +26,7 @@ const PUT = `
     WHERE (excluded.weight, excluded.open_at_ms IS NULL, coalesce(excluded.open_at_ms, 0))
         > (held.weight, held.open_at_ms IS NULL, coalesce(held.open_at_ms, 0))`
 
-/** `pg` returns each number as text. */
+/** A row of INDEX_QUERY. `pg` returns the numbers as strings. */
 interface IndexRow {
   readonly id: string
   readonly node_id: string | null
@@ -32,7 +35,7 @@ interface IndexRow {
   readonly weight: string
 }
 
-/** The buckets of all nodes in PostgreSQL. UsageView treats it as one more holder of copies. */
+/** Stores the buckets of all nodes in PostgreSQL. UsageView treats it as one more replica. */
 export class UsageTable {
   private readonly database: Database
 
@@ -40,7 +43,7 @@ export class UsageTable {
     this.database = database
   }
 
-  /** Writes the buckets of which the store has newer copies, and removes those that are too old. */
+  /** Writes the buckets for which the store has newer copies, and deletes expired rows. */
   async save(store: UsageStore, nowMs: number, certainMs: number): Promise<void> {
     const period = { fromMs: nowMs - KEPT_MS, toMs: nowMs + HOUR_MS }
     const { sheets } = await this.index(period)
@@ -51,7 +54,8 @@ export class UsageTable {
       const values = [id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
       await this.database.queryIfUp(PUT, values)
     }
-    // The database's clock has to agree, so that no single clock can erase all counts.
+    // Use the earlier of our clock and the database's, so that no single wrong clock can erase all
+    // data.
     await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < least($2, extract(epoch FROM now()) * 1000) - $1',
       [KEPT_MS + HOUR_MS, certainMs],
@@ -74,7 +78,7 @@ export class UsageTable {
     }
   }
 
-  /** Adds the buckets with these ids to a sum. */
+  /** Adds the buckets with these IDs to `sum`. */
   async addTo(sum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
     for (let next = 0; next < ids.length; next += BUCKETS_MAX) {
       const rows = await this.database.queryIfUp<{ readonly id: string; readonly bucket: string }>(

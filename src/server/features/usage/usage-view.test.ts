@@ -66,7 +66,7 @@ const used = (requests: number) => ({
   tunnel_seconds: 0,
 })
 
-test('UsageView: adds up what all nodes counted', async () => {
+test('UsageView: sums the counts of all nodes', async () => {
   const cluster = new FakeCluster()
   const [n1, n2] = [cluster.start('n1'), cluster.start('n2')]
   n1.request('shop')
@@ -85,7 +85,7 @@ test('UsageView: adds up what all nodes counted', async () => {
   expect(await n2.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ total: used(0) })
 })
 
-test('UsageView: a node that leaves hands over; what comes back counts once', async () => {
+test('UsageView: a leaving node hands over its buckets, which count only once when it returns', async () => {
   const cluster = new FakeCluster()
   const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
   for (const node of [n1, n2, n3]) node.request('shop')
@@ -99,7 +99,7 @@ test('UsageView: a node that leaves hands over; what comes back counts once', as
   expect(await again.read()).toMatchObject({ total: used(4) })
 })
 
-test('UsageLedger: a node that leaves as well takes nothing; the next one does', async () => {
+test('UsageLedger: a peer that is also leaving rejects the handover, and the next peer accepts it', async () => {
   const cluster = new FakeCluster()
   const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
   n1.request('shop')
@@ -119,7 +119,7 @@ async function copiedCluster() {
   return { cluster, n1, n2, n3 }
 }
 
-test('UsageCopies: each bucket has a second copy, also after a node was killed', async () => {
+test('UsageReplicator: every bucket has a second copy, even after a node is killed', async () => {
   const { n1, n2, n3 } = await copiedCluster()
   const counts = [n1, n2, n3].map(({ store }) => store.entries(0, Date.now() + 1).length)
   expect(counts).toEqual([2, 2, 2])
@@ -129,7 +129,7 @@ test('UsageCopies: each bucket has a second copy, also after a node was killed',
   expect(await n3.read()).toMatchObject({ total: used(3) })
 })
 
-test('UsageCopies: a starting node restores what has one copy only', async () => {
+test('UsageReplicator: a starting node fetches the buckets that have only one copy', async () => {
   const { cluster, n1, n2, n3 } = await copiedCluster()
   n1.kill()
   const next = cluster.start('n4')
@@ -139,7 +139,7 @@ test('UsageCopies: a starting node restores what has one copy only', async () =>
   expect(await n3.read()).toMatchObject({ total: used(3) })
 })
 
-test('UsageView: a node that is killed leaves a gap, and one that leaves does not', async () => {
+test('UsageView: a killed node leaves a gap, but a graceful shutdown does not', async () => {
   const { n1, n2, n3 } = await copiedCluster()
   expect(await n3.read()).toMatchObject({ gaps: [] })
   n1.request('shop')
@@ -150,7 +150,7 @@ test('UsageView: a node that is killed leaves a gap, and one that leaves does no
   expect(await n3.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ gaps: [] })
 })
 
-test('UsageView: a bucket that lost both copies is a gap until one is back', async () => {
+test('UsageView: a bucket with both copies lost is reported as a gap until one comes back', async () => {
   const { cluster, n1, n2, n3 } = await copiedCluster()
   await n1.beginToLeave()
   n1.kill()

@@ -20,11 +20,11 @@ import { type UsageTable, DATABASE_ID } from './usage-table.ts'
 import { describeError } from '../../../std/errors.ts'
 
 /**
- * Adds up the usage of the whole cluster, in two steps. First all nodes and the database list their
- * buckets. Then each bucket is assigned to one holder of its newest copy, and each holder adds up
- * its share. So a bucket counts once, however many copies it has.
+ * Sums the usage of the whole cluster in two steps. First, all nodes and the database list their
+ * buckets. Then each bucket is assigned to one holder of its newest copy, and each holder sums the
+ * buckets assigned to it. A bucket is thus counted once, however many copies exist.
  *
- * A holder that fails does not fail the query. It is named in `missing_nodes`, and the total may be
+ * A failing holder does not fail the query. It is listed in `missing_nodes`, and the total may be
  * too low.
  */
 export class UsageView implements UsageSource {
@@ -43,10 +43,10 @@ export class UsageView implements UsageSource {
     const nowMs = Date.now()
     const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
-    // The hour before is included, because a gap that begins in its last minute may reach the
+    // Include the previous hour, because a gap that starts in its last minute may extend into the
     // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
-    const found = await this.indexes(period)
+    const found = await this.fetchIndexes(period)
     const sum = new UsageSum()
     const missing = await Promise.all(
       Array.from(assigned(found.results, fromMs), async ([holder, ids]) =>
@@ -74,8 +74,11 @@ export class UsageView implements UsageSource {
     }
   }
 
-  /** The database comes last, so that it is asked only for buckets that no node has. */
-  private async indexes(period: Period): Promise<Gathered<UsageIndex>> {
+  /**
+   * Fetches all indexes. The database comes last, so that it is only queried for buckets that no
+   * node has.
+   */
+  private async fetchIndexes(period: Period): Promise<Gathered<UsageIndex>> {
     const nodes = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
     if (this.database === undefined) return nodes
     try {
@@ -85,7 +88,10 @@ export class UsageView implements UsageSource {
     }
   }
 
-  /** Adds a holder's share to `sum`. Resolves with the holder if it failed, and else with none. */
+  /**
+   * Adds one holder's buckets to `sum`. Returns the holder as a missing node if it failed, or else
+   * an empty list.
+   */
   private async addTo(
     sum: UsageSum,
     holder: string,
@@ -102,7 +108,7 @@ export class UsageView implements UsageSource {
     return missing
   }
 
-  /** The unreachable nodes. They may have counts that nobody else has. */
+  /** Lists the unreachable nodes, which may have counts that no other node has. */
   private outOfReach(): MissingNode[] {
     return Array.from(this.table.nodes())
       .filter(({ status }) => status === 'unreachable')
@@ -110,7 +116,7 @@ export class UsageView implements UsageSource {
   }
 }
 
-/** The ids of the buckets that each holder adds up. A bucket goes to its first newest copy. */
+/** Assigns each bucket to the first holder of its newest copy. Returns the bucket IDs by holder. */
 function assigned(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
   const ids = new Map<string, string[]>()
   for (const [id, { holders }] of newestCopies(indexes)) {

@@ -8,24 +8,23 @@ import { UsageView } from './usage-view.ts'
 import { UsageTable } from './usage-table.ts'
 
 /**
- * A worker sends its first bucket this soon after its start. If the worker dies before the first
- * save, the primary process then knows the bucket, and reports the lost counts as a gap.
+ * A worker sends its first bucket this soon after starting. If the worker then dies before the
+ * first save, the primary process already knows of the bucket and reports the lost counts as a gap.
  */
 const FIRST_SEND_MS = 2_000
 
 /**
- * Counts what tenants and endpoints use, by the hour, and keeps the counts for two weeks.
+ * Meters the usage of tenants and endpoints per hour, and retains the counts for two weeks.
  *
  *     each process: UsageMeter ─▶ primary: UsageLedger ─▶ files, a second node, the database
  *                                 any node: UsageView ◀── the ledgers of all, the database
  *
- * The unit is the bucket: the counts of one process in one hour. Only that process adds to it, and
- * counts only grow. So copies never conflict: of two copies, the one with the higher sum is newer.
- * A total takes the newest copy of each bucket, and thus counts nothing twice.
+ * The unit of storage is the bucket: one process's counts for one hour. Only that process writes to
+ * it, and counts only increase, so copies never conflict: the copy with the higher sum is the newer
+ * one. A total uses the newest copy of each bucket, so nothing is counted twice.
  *
- * Counts can be lost. A process that crashes loses up to a minute of them, and a bucket is lost
- * with the last node, disk or database that has it. The API reports the losses that it knows of as
- * gaps.
+ * Counts can be lost. A crashed process loses up to a minute of counts, and a bucket is lost along
+ * with the last node, disk or database that has it. The API reports known losses as gaps.
  */
 export const usage = defineFeature({
   operations: USAGE_OPERATIONS,

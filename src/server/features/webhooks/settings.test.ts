@@ -20,7 +20,7 @@ function load(webhook: object) {
   return loadConfig(root, { file }).webhooks
 }
 
-test('webhooks: types of events, groups of them, and tenants', () => {
+test('webhooks: accepts event types, event groups and tenants', () => {
   const webhook = { ...GOOD, events: ['endpoint.*', 'node.left'], tenants: ['acme'] }
   expect(load(webhook)).toMatchObject([{ events: webhook.events, tenants: ['acme'] }])
 })
@@ -30,7 +30,7 @@ test.each([
   ['no secret', { url: GOOD.url }, 'missing secret: receivers could not tell'],
   ['a password', { ...GOOD, secret: 'hunter2' }, 'secret is not whsec_ and 24 to 64 random bytes'],
   ['an unknown type', { ...GOOD, events: ['endpoint.offlin'] }, 'endpoint.offlin'],
-])('webhooks: %s is refused', (_, webhook, message) => {
+])('webhooks: rejects %s', (_, webhook, message) => {
   expect(() => load(webhook)).toThrow(message)
   expect(() => load(webhook)).not.toThrow('hunter2')
 })

@@ -6,33 +6,36 @@ import { secretError } from './webhook-signature.ts'
 
 const webhookSection = section(
   {
-    url: url({ ifEmpty: 'harmless', help: 'URL that gets each event in a POST request.' }),
+    url: url({ ifEmpty: 'harmless', help: 'URL that receives each event as a POST request.' }),
     ...orFile(
       'secret',
       secret({
         ifEmpty: 'harmless',
         followsFile: true,
         help:
-          'Secret that signs the requests (Standard Webhooks): whsec_ and 24 to 64 random bytes ' +
-          'in base64. While it is replaced, the new and the old one, separated by a space.',
+          'Secret used to sign the requests (Standard Webhooks): whsec_ followed by 24 to 64 ' +
+            'random bytes in base64. To rotate it, give the new and the old secret, separated ' +
+            'by a space.',
       }),
     ),
     events: list({
       ifEmpty: 'deliberate',
-      of: choice(EVENT_PATTERNS, { help: 'A type of event, or a group: endpoint.*' }),
-      help: 'Types of events that are sent, or groups such as endpoint.*; by default all.',
+      of: choice(EVENT_PATTERNS, { help: 'An event type, or a group such as endpoint.*' }),
+      help: 'The event types to send, or groups such as endpoint.*; by default all.',
     }),
     tenants: list({
       ifEmpty: 'deliberate',
-      of: text({ ifEmpty: 'harmless', help: 'Id of a tenant.' }),
-      help: 'Only events of these tenants are sent; by default all, and those of no tenant.',
+      of: text({ ifEmpty: 'harmless', help: 'A tenant ID.' }),
+      help: 'Send only the events of these tenants. By default all events are sent, including ' +
+        'those with no tenant.',
     }),
   },
   {
     *check({ url: target, secret: key }) {
       if (target === '') yield { at: 'url', text: 'missing url' }
       if (!key.isSet) {
-        yield 'missing secret: receivers could not tell events of Piko from forged ones'
+        yield "missing secret: without it, receivers cannot distinguish Piko's events from " +
+          'forged ones'
       } else {
         const error = secretError(key.reveal())
         if (error !== undefined) yield { at: 'secret', text: `secret ${error}` }
@@ -46,8 +49,9 @@ export const webhookItems = items(webhookSection, {
   reload: true,
   called: { noun: 'webhook', by: 'url' },
   help:
-    'URLs that are told of events: nodes, endpoints and agents that come and go, certificates ' +
-    'that expire, limits. All nodes need the same webhooks; one of them sends each event.',
+    'URLs to notify of events, such as nodes, endpoints and agents coming and going, ' +
+      'expiring certificates and exceeded limits. Must be the same on all nodes; one node ' +
+      'sends each event.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

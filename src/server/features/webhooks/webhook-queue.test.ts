@@ -86,7 +86,7 @@ function expectOrder(ids: readonly string[]): void {
   }
 }
 
-test('WebhookQueue: events of one subject are sent in order, others do not wait for them', () => {
+test("WebhookQueue: sends each subject's events in order without blocking other subjects", () => {
   const world = new World()
   world.latencyMs = 1_000
   world.add(event('s1'), event('s2'), event('w1', 'wiki'))
@@ -97,7 +97,7 @@ test('WebhookQueue: events of one subject are sent in order, others do not wait 
   expect(world.nodes[0]?.size).toBe(0)
 })
 
-test('WebhookQueue: a receiver that is down for five minutes gets everything in order', () => {
+test('WebhookQueue: delivers all events in order after a five-minute receiver outage', () => {
   const world = new World()
   world.isReceiverUp = false
   for (let second = 0; second < 300; second++) {
@@ -113,7 +113,7 @@ test('WebhookQueue: a receiver that is down for five minutes gets everything in 
   expectOrder(world.accepted)
 })
 
-test('WebhookQueue: when the sending node is killed, the next one sends the rest', () => {
+test('WebhookQueue: when the leader is killed, the next node sends the remaining events', () => {
   const world = new World(3)
   world.latencyMs = 500
   for (let i = 0; i < 100; i++) world.add(event(`e${i}`, `s${i % 25}`))
@@ -128,7 +128,7 @@ test('WebhookQueue: when the sending node is killed, the next one sends the rest
   expect(world.nodes.map(({ size }) => size)).toEqual([0])
 })
 
-test('WebhookQueue: an event that the receiver refuses holds up its own subject only', () => {
+test('WebhookQueue: a rejected event blocks only its own subject', () => {
   const world = new World()
   world.refused = 'bad'
   world.add(event('bad'), event('after'), event('w1', 'wiki'))
@@ -143,7 +143,7 @@ test('WebhookQueue: an event that the receiver refuses holds up its own subject 
   expect(world.accepted.slice(19)).toEqual(['bad', 'after'])
 })
 
-test('WebhookQueue: after an hour an event is given up', () => {
+test('WebhookQueue: abandons an event after an hour', () => {
   const world = new World(2)
   world.isReceiverUp = false
   world.add(event('e1'))
@@ -154,7 +154,7 @@ test('WebhookQueue: after an hour an event is given up', () => {
   expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
 })
 
-test('WebhookQueue: of more than 10,000 events the oldest are dropped', () => {
+test('WebhookQueue: drops the oldest events when more than 10,000 are queued', () => {
   const world = new World()
   world.isReceiverUp = false
   for (let i = 0; i < 10_002; i++) world.add(event(`e${i}`, `s${i}`))
@@ -162,7 +162,7 @@ test('WebhookQueue: of more than 10,000 events the oldest are dropped', () => {
   expect(world.requestsMost).toBe(8)
 })
 
-test('WebhookQueue: an event that comes after its delivery is not sent again', () => {
+test('WebhookQueue: does not resend an event that arrives after a peer has delivered it', () => {
   const world = new World()
   world.nodes[0]?.settled('e1')
   world.add(event('e1'), event('e2'))
@@ -170,7 +170,7 @@ test('WebhookQueue: an event that comes after its delivery is not sent again', (
   expect(world.accepted).toEqual(['e2'])
 })
 
-test('WebhookQueue: whatever fails and dies, each subject gets its events in order', () => {
+test("WebhookQueue: each subject's events stay in order under any request failures and node crashes", () => {
   const step = fc.oneof(
     fc.record({ add: fc.integer({ min: 0, max: 3 }) }),
     fc.record({ passMs: fc.integer({ min: 1, max: 400 }) }),
@@ -197,7 +197,7 @@ test('WebhookQueue: whatever fails and dies, each subject gets its events in ord
   )
 })
 
-test('WebhookQueue: refused subjects do not delay another one, and do not flood', () => {
+test('WebhookQueue: rejected subjects neither delay another subject nor flood the receiver', () => {
   const world = new World()
   world.failure = { kind: 'refused', retryAfterMs: 0 }
   world.isReceiverUp = false
@@ -214,7 +214,7 @@ test('WebhookQueue: refused subjects do not delay another one, and do not flood'
 test.each([
   ['failed', []],
   ['refused', ['w1']],
-] as const)('WebhookQueue: Retry-After is obeyed when a request %s', (kind, meanwhile) => {
+] as const)('WebhookQueue: honours Retry-After when a request %s', (kind, meanwhile) => {
   const world = new World()
   world.failure = { kind, retryAfterMs: 5 * MINUTE_MS }
   world.refused = 's1'
@@ -228,7 +228,7 @@ test.each([
   expect(world.accepted.toSorted()).toEqual(['s1', 'w1'])
 })
 
-test('WebhookQueue: a receiver that is gone gets nothing until it is enabled', () => {
+test('WebhookQueue: sends nothing to a receiver that responded 410 until it is re-enabled', () => {
   const world = new World(2)
   world.failure = { kind: 'gone' }
   world.refused = 'e1'
@@ -243,7 +243,7 @@ test('WebhookQueue: a receiver that is gone gets nothing until it is enabled', (
   expect(world.accepted).toEqual(['e4'])
 })
 
-test('WebhookQueue: missed events go before later ones, and none that was sent returns', () => {
+test('WebhookQueue: missed events are queued before later ones, and delivered events are not requeued', () => {
   const world = new World()
   const at = (timeMs: number) => ({ ...event(`e${timeMs}`), timeMs })
   world.add(at(1))
@@ -256,7 +256,7 @@ test('WebhookQueue: missed events go before later ones, and none that was sent r
   expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
 })
 
-test('WebhookQueue: the events of a node keep their order, whichever way they come', () => {
+test("WebhookQueue: a node's events keep their order, however they arrive", () => {
   const world = new World()
   const of = (nodeId: string, serial: number, timeMs: number) => {
     return { ...event(`${nodeId}.${serial}`), nodeId, serial, timeMs }
@@ -271,7 +271,7 @@ test('WebhookQueue: the events of a node keep their order, whichever way they co
   expect(world.accepted).toEqual(['n1.1', 'n1.2', 'n2.1', 'n1.3', 'n1.4'])
 })
 
-test('WebhookQueue: the hour is running time of the sender, whatever the date of the event', () => {
+test("WebhookQueue: the one-hour limit uses the sender's running time, not the event's timestamp", () => {
   const world = new World(2)
   world.isReceiverUp = false
   const [old, early] = [event('old'), { ...event('early', 'wiki'), timeMs: 9e12 }]
@@ -286,7 +286,7 @@ test('WebhookQueue: the hour is running time of the sender, whatever the date of
   expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
 })
 
-test('WebhookQueue: a node that does not send forgets an event after two hours', () => {
+test('WebhookQueue: a follower drops an event after two hours', () => {
   const world = new World(2)
   world.nodes[1]?.add(event('e1'), world.nowMs)
   world.pass(119 * MINUTE_MS, 500)

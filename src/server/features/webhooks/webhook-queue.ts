@@ -5,52 +5,63 @@ import type { Random } from '../../../std/prng.ts'
 import { serialOf, type PikoEvent } from '../../events/event.ts'
 import { inOrderOfNodes, interleave } from '../../events/interleave.ts'
 
-/** Events that wait for one receiver; the oldest ones are dropped beyond it. */
+/** The maximum number of queued events per receiver. Beyond it, the oldest are dropped. */
 const WAITING_MAX = 10_000
 
 /**
- * How long the sender holds an event that the receiver does not accept. This is running time: the
- * date of an event is never compared with a clock, since either may be wrong by years.
+ * How long the sender keeps retrying an event. Measured as elapsed running time: an event's
+ * timestamp is never compared with a clock, since either may be off by years.
  */
 const OFFERED_MS = 3_600_000
 
-/** The other nodes wait longer, so that the sender reports the loss even if it heard last. */
+/**
+ * The other nodes keep events longer, so that the sender reports the loss even if it received the
+ * event last.
+ */
 const HELD_MS = 2 * OFFERED_MS
 
-/** Requests to a receiver at once. */
+/** The maximum number of concurrent requests per receiver. */
 const REQUESTS_MAX = 8
 
-/** How long a node waits before it goes on in place of another one, whose last requests may end. */
+/**
+ * How long a new leader waits before sending, so that the previous leader's in-flight requests can
+ * finish.
+ */
 const TAKE_OVER_MS = 2_000
 
-/** The delays between the attempts to send one event. */
+/** The backoff between delivery attempts for one event. */
 const EVENT_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.2 }
 
-/** After a failed request, the receiver gets no other one for so long. */
+/** The backoff for the whole receiver after a failed request. */
 const RECEIVER_BACKOFF = { minMs: 500, maxMs: 10_000, jitter: 0.2 }
 
-/** Refused events that are sent again in one tick: a receiver may refuse thousands. */
+/**
+ * The maximum number of rejected events retried per tick, since a receiver may reject thousands.
+ */
 const REPEATS_MAX = 8
 
-/** How a request ended. `retryAfterMs` is the delay that the receiver asked for, or 0. */
+/** The result of a delivery attempt. `retryAfterMs` is the receiver's Retry-After delay, or 0. */
 export type Outcome =
   | { readonly kind: 'accepted' }
-  /** The receiver wants no more events. */
+  /** The receiver responded with 410 Gone and wants no more events. */
   | { readonly kind: 'gone' }
-  /** `refused`: the receiver works, and objects to this event. `failed`: it does not work. */
+  /**
+   * `refused`: the receiver is up but rejected this event. `failed`: the receiver is down or
+   * overloaded.
+   */
   | { readonly kind: 'refused' | 'failed'; readonly retryAfterMs: number }
 
 export type DropReason = 'expired' | 'full' | 'gone'
 
-/** What the queue asks for. */
+/** The callbacks through which the queue performs I/O. */
 export interface WebhookQueueHost {
-  /** Sends the event; `completed` has to follow. */
+  /** Sends the event. The host must call `completed` afterwards. */
   send(event: PikoEvent): void
-  /** The receiver has the event, or will never get it: other nodes can forget it. */
+  /** Called when the event has been delivered or abandoned, so that peers can drop it too. */
   settled(event: PikoEvent): void
-  /** The events that wait have changed. */
+  /** Called when the queued events have changed. */
   changed?(): void
-  /** The receiver never gets the event. */
+  /** Called when an event is abandoned without being delivered. */
   dropped(event: PikoEvent, reason: DropReason): void
 }
 
@@ -60,43 +71,50 @@ interface Waiting {
   readonly heardMs: number
 }
 
-/** The events of one subject, in order. Only the first one is sent. */
+/** The ordered events of one subject. Only the first is sent at a time. */
 interface Lane {
   readonly key: string
   readonly events: Map<string, Waiting>
-  /** The highest serial of each node. */
+  /** The highest serial number seen from each node. */
   readonly serials: Map<string, number>
-  /** An event came after a later one of its node. */
+  /**
+   * True if an event arrived after a later event from the same node, so that the lane needs
+   * sorting.
+   */
   isMixed: boolean
   readonly backoff: Backoff
   retryAtMs: number
   isSending: boolean
-  /** The receiver refused the last request. */
+  /** Whether the receiver rejected the last request. */
   isRefused: boolean
 }
 
 /**
- * Decides which event a receiver gets when. All nodes hold the events; the one that leads sends:
+ * Schedules the delivery of events to one receiver. All nodes queue the events, but only the leader
+ * sends them:
  *
- *     lanes   shop  [ online ][ offline ][ online ]     one request at a time: the order stays
- *             wiki  [ offline ]                         other subjects do not wait for it
+ *     lanes   shop  [ online ][ offline ][ online ]     one request at a time, preserving order
+ *             wiki  [ offline ]                         other subjects are not blocked
  *
- * After a failure the receiver gets one request at a time, until it accepts events again. A
- * refusal delays its own lane only.
+ * After a failure, the receiver gets one request at a time until it accepts events again. A
+ * rejected event delays only its own lane.
  */
 export class WebhookQueue {
   private readonly host: WebhookQueueHost
   private readonly random: Random
-  /** Oldest first. */
+  /** The queued events by ID, oldest first. */
   private readonly waiting = new Map<string, Waiting>()
-  /** Those that failed last are at the end. */
+  /** The lanes in round-robin order: the most recently tried come last. */
   private readonly lanes = new Map<string, Lane>()
-  /** Ids that were sent or given up, here or elsewhere. Other nodes may still offer the events. */
+  /**
+   * The IDs of events that were delivered or abandoned on any node. Peers may still offer these
+   * events.
+   */
   private readonly done = new BoundedSet<string>(WAITING_MAX)
   private readonly pause: Backoff
   private leadsFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
-  /** Events that are being sent, by id. */
+  /** The lane of each in-flight event, by event ID. */
   private readonly requests = new Map<string, Lane>()
   private requestsMax = REQUESTS_MAX
   private repeatsLeft = REPEATS_MAX
@@ -112,12 +130,12 @@ export class WebhookQueue {
     return this.waiting.size
   }
 
-  /** The events that the receiver has not got, oldest first. */
+  /** Yields the undelivered events, oldest first. */
   *events(): Generator<PikoEvent> {
     for (const { event } of this.waiting.values()) yield event
   }
 
-  /** The ids of the last events that wait no more. */
+  /** Returns the IDs of the most recently delivered or abandoned events. */
   settledIds(): Iterable<string> {
     return this.done.values()
   }
@@ -129,7 +147,7 @@ export class WebhookQueue {
     this.send(nowMs)
   }
 
-  /** Adds events that waited elsewhere, at their places in time. */
+  /** Inserts events from a peer's queue or from disk, in timestamp order. */
   addMissed(events: readonly PikoEvent[], nowMs: number): void {
     const missed = events
       .filter((event) => this.isNew(event))
@@ -142,22 +160,22 @@ export class WebhookQueue {
     this.trim()
   }
 
-  /** The event was sent, or given up. */
+  /** Marks an event as delivered or abandoned. */
   settled(id: string): void {
     this.done.add(id)
     this.remove(this.waiting.get(id))
   }
 
-  /** Whether this node sends; called whenever that may have changed. */
+  /** Sets whether this node is the leader. Call it whenever that may have changed. */
   lead(isLead: boolean, nowMs: number): void {
     if (isLead === this.isLead) return
     this.leadsFromMs = isLead ? nowMs + TAKE_OVER_MS : Number.POSITIVE_INFINITY
   }
 
-  /** A request has ended. */
+  /** Handles the result of a delivery attempt. */
   completed(event: PikoEvent, outcome: Outcome, nowMs: number): void {
     const lane = this.requests.get(event.id)
-    assert(lane !== undefined, 'a request ends once')
+    assert(lane !== undefined, 'a request completes only once')
     this.requests.delete(event.id)
     lane.isSending = false
     lane.isRefused = outcome.kind === 'refused'
@@ -175,13 +193,13 @@ export class WebhookQueue {
       lane.retryAtMs = nowMs + Math.max(askedMs, lane.backoff.nextMs())
       if (outcome.kind === 'failed') this.slowDown(nowMs + Math.max(askedMs, this.pause.nextMs()))
     }
-    // To the end: others have their turn first.
+    // Move the lane to the end, so that other lanes go first.
     this.lanes.delete(lane.key)
     if (lane.events.size > 0) this.lanes.set(lane.key, lane)
     this.send(nowMs)
   }
 
-  /** A receiver that wanted no more events gets them again. */
+  /** Resumes delivery to a receiver that had responded with 410 Gone. */
   enable(): void {
     this.isGone = false
   }
@@ -267,7 +285,7 @@ export class WebhookQueue {
     this.settled(waiting.event.id)
     if (!this.isLead) return
     this.host.dropped(waiting.event, reason)
-    // The queues of the other nodes overflow by themselves.
+    // No need to notify peers of an overflow, since their queues overflow in the same way.
     if (reason !== 'full') this.host.settled(waiting.event)
   }
 
@@ -277,7 +295,8 @@ export class WebhookQueue {
     this.waiting.delete(event.id)
     this.host.changed?.()
     lane.events.delete(event.id)
-    // A lane with a request stays: the next event of the subject has to wait for it.
+    // Keep a lane while its request is in flight, because the subject's next event must wait for
+    // it.
     if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)
   }
 }

@@ -14,11 +14,11 @@ test.each([
   [429, '120', { kind: 'failed', retryAfterMs: 120_000 }],
   [503, 'Wed, 01 Jul 2026 12:00:30 GMT', { kind: 'failed', retryAfterMs: 30_000 }],
   [503, 'Wed, 01 Jul 2026 11:00:00 GMT', { kind: 'failed', retryAfterMs: 0 }],
-])('outcomeOf: status %d with Retry-After %s', (status, retryAfter, outcome) => {
+])('classifyResponse: classifies status %d with Retry-After %s', (status, retryAfter, outcome) => {
   expect(outcomeOf({ status, retryAfter }, NOON)).toEqual(outcome)
 })
 
-test.each([1, 1_000_000])('WebhookReceiver: a body of %d bytes and no end is cut', async (size) => {
+test.each([1, 1_000_000])('WebhookReceiver: aborts a response whose body sends %d bytes and never ends', async (size) => {
   let closed: Promise<unknown> | undefined
   const service = await HttpService.start((_request, response) => {
     closed = once(response, 'close')

@@ -3,20 +3,23 @@ import { keptConnections, retryAfterMs, sendRequest } from '../../../net/outboun
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
 import type { Outcome } from './webhook-queue.ts'
 
-/** How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s. */
+/** The response timeout. Standard Webhooks recommends 15 to 30 s. */
 const TIMEOUT_MS = 30_000
 
-/** The body of a response is read only to keep the connection: no more of it, and no longer. */
+/**
+ * The size and time limits for draining a response body, which is read only to keep the connection
+ * alive.
+ */
 const BODY_BYTES_MAX = 64 * 1_024
 const BODY_MS = 1_000
 
-/** The part of a response that counts. */
+/** The parts of a response that affect delivery. */
 export interface WebhookResponse {
   readonly status: number
   readonly retryAfter?: string | undefined
 }
 
-/** Sends requests to one receiver, on connections that are kept for the next ones. */
+/** Sends requests to one receiver over keep-alive connections. */
 export class WebhookReceiver {
   private readonly url: URL
   private readonly dialer = new SocketDialer()
@@ -26,7 +29,7 @@ export class WebhookReceiver {
     this.url = url
   }
 
-  /** Resolves with the head of the response. Without one it rejects with the reason. */
+  /** Posts an event and resolves with the response head. Rejects if there is no response. */
   async post(body: string, fields: Readonly<Record<string, string>>): Promise<WebhookResponse> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     const { url, dialer, connections } = this
@@ -44,11 +47,13 @@ export class WebhookReceiver {
   }
 }
 
-/** The meaning of a response (Standard Webhooks). `dateMs`: now, in milliseconds since 1970. */
+/**
+ * Classifies a response according to Standard Webhooks. `dateMs` is the current Unix time in ms.
+ */
 export function outcomeOf({ status, retryAfter }: WebhookResponse, dateMs: number): Outcome {
   if (status >= 200 && status < 300) return { kind: 'accepted' }
   if (status === 410) return { kind: 'gone' }
-  // 408 and 429 are about the receiver, not about the event.
+  // 408 and 429 indicate a problem with the receiver, not with the event.
   const isRefused = status >= 400 && status < 500 && status !== 408 && status !== 429
   return { kind: isRefused ? 'refused' : 'failed', retryAfterMs: retryAfterMs(retryAfter, dateMs) }
 }

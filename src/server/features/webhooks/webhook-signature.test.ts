@@ -10,7 +10,7 @@ const MESSAGE = {
 }
 const SIGNATURE = 'v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE='
 
-test('signatureFields: signs as the libraries of Standard Webhooks do', () => {
+test('buildSignatureHeaders: produces the same signature as the Standard Webhooks libraries', () => {
   expect(signatureFields(MESSAGE, SECRET)).toEqual({
     'webhook-id': 'msg_p5jXN8AQM9LWM0D4loKWxJek',
     'webhook-timestamp': '1614265330',
@@ -18,13 +18,13 @@ test('signatureFields: signs as the libraries of Standard Webhooks do', () => {
   })
 })
 
-test('signatureFields: each secret signs while one is replaced', () => {
+test('buildSignatureHeaders: signs with every secret during rotation', () => {
   const other = `whsec_${Buffer.alloc(24).toString('base64')}`
   const fields = signatureFields(MESSAGE, `${other} ${SECRET}`)
   expect(fields['webhook-signature']?.split(' ')).toEqual([expect.any(String), SIGNATURE])
 })
 
-test('secretError: a secret is whsec_ and 24 to 64 bytes in base64', () => {
+test('validateSecrets: a secret must be whsec_ followed by 24 to 64 bytes in base64', () => {
   const secretOf = (bytes: number) => `whsec_${Buffer.alloc(bytes).toString('base64')}`
   const secrets = [SECRET, secretOf(24), secretOf(64), `${SECRET} ${secretOf(32)}`]
   expect(secrets.filter((secret) => secretError(secret) !== undefined)).toEqual([])

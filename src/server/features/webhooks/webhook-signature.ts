@@ -2,10 +2,10 @@ import { createHmac } from 'node:crypto'
 
 const PREFIX = 'whsec_'
 
-/** The lengths that Standard Webhooks allows. */
+/** The key lengths that Standard Webhooks allows. */
 const KEY_BYTES = { min: 24, max: 64 }
 
-/** What is wrong with the secrets of a webhook; undefined when nothing is. */
+/** Returns a validation error for a webhook's secrets, or undefined if they are valid. */
 export function secretError(secrets: string): string | undefined {
   const isEach = secrets.split(/\s+/).every((secret) => {
     const match = /^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)
@@ -15,7 +15,7 @@ export function secretError(secrets: string): string | undefined {
   return isEach ? undefined : `is not whsec_ and 24 to 64 random bytes in base64`
 }
 
-/** A message to a receiver. */
+/** The parts of a webhook request that the signature covers. */
 export interface SignedMessage {
   readonly id: string
   readonly timestampSeconds: number
@@ -23,8 +23,8 @@ export interface SignedMessage {
 }
 
 /**
- * The header fields that prove the origin of a message (Standard Webhooks). While a secret is
- * replaced, `secrets` has the new and the old one, separated by white space; each signs.
+ * Builds the Standard Webhooks signature headers. During rotation, `secrets` holds the new and the
+ * old secret separated by whitespace, and the message is signed with each.
  */
 export function signatureFields(
   { id, timestampSeconds, body }: SignedMessage,

@@ -15,7 +15,7 @@ import {
 import { outcomeOf, type WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
 import { signatureFields } from './webhook-signature.ts'
 
-/** All that a webhook takes from the system. */
+/** A webhook's system dependencies, which tests can replace. */
 export interface WebhookSystem {
   readonly timers: Timers
   readonly random: Random
@@ -27,14 +27,14 @@ type Receiver = Pick<WebhookReceiver, 'post' | 'close'>
 export interface WebhookOptions extends WebhookSystem {
   readonly config: WebhookConfig
   readonly logger: Logger
-  /** Tells the other nodes that the receiver has the event. */
+  /** Notifies peers that the event needs no further delivery. */
   readonly settled: (event: PikoEvent) => void
-  /** The events that wait have changed. */
+  /** Called when the queued events have changed. */
   readonly changed: () => void
   readonly counters: Readonly<Record<'sent' | 'failed' | 'dropped', Counter>>
 }
 
-/** One configured webhook: its queue, and the requests to its receiver. */
+/** One configured webhook: its queue, and delivery to its receiver. */
 export class Webhook implements WebhookQueueHost {
   readonly queue: WebhookQueue
   readonly host: string
@@ -103,7 +103,7 @@ export class Webhook implements WebhookQueueHost {
       logger.error('webhook wants no more events; it is off until a reload', about)
     } else {
       counters.failed.inc()
-      // One warning until it accepts events again: an hour of attempts would fill the log.
+      // Warn only once until the receiver recovers, since an hour of retries would flood the log.
       logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
     }
     this.isFailing = outcome.kind !== 'accepted'
@@ -112,12 +112,15 @@ export class Webhook implements WebhookQueueHost {
 }
 
 const DROPPED = {
-  expired: 'event given up: the webhook did not accept it within an hour',
-  full: 'event given up: too many wait for the webhook',
-  gone: 'event given up: the webhook wants no more events',
+  expired: 'event dropped: the webhook did not accept it within an hour',
+  full: 'event dropped: the webhook queue is full',
+  gone: 'event dropped: the webhook responded with 410 Gone',
 } as const
 
-/** Identifies the webhook on all nodes, without its URL, which may contain a password. */
+/**
+ * Returns a key that identifies the webhook on all nodes without revealing its URL, which may
+ * contain a password.
+ */
 export function webhookKey({ url, events, tenants }: WebhookConfig): string {
   return createHash('sha256')
     .update(JSON.stringify([url, events, tenants]))

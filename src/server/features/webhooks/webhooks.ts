@@ -17,7 +17,7 @@ import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
 
 const TICK_MS = 500
 
-/** A webhook has received an event. */
+/** Notifies peers that an event needs no further delivery to a webhook. */
 interface Settled {
   readonly webhook: string
   readonly id: string
@@ -32,14 +32,15 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 }
 
 /**
- * The webhooks of a node. Every node holds the events that receivers have not got; the oldest node
- * sends them and tells the others, so that the next one goes on when it dies:
+ * Manages a node's webhooks. Every node queues the undelivered events. The oldest node sends them
+ * and notifies its peers, so that the next node can take over if it dies:
  *
  *     event ─▶ bus of each node ─▶ queue ──the oldest node──▶ receiver
  *                                    ▲                           │ 2xx
  *                                    └── "webhook-settled" ◀─────┘
  *
- * A node also reads the queues of nodes that it meets or that differ, and its own in `state_dir`.
+ * A node also merges in the queues of new peers and of peers whose queues differ, and its own saved
+ * queue from `state_dir`.
  */
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
@@ -94,7 +95,10 @@ export class Webhooks {
     this.cancelTimer = options.timers.every(TICK_MS, () => this.tick())
   }
 
-  /** The last node sends what waits; any other leaves that to those that stay. */
+  /**
+   * On shutdown, the last node of a cluster tries to deliver its queued events. Any other node
+   * leaves them to its peers.
+   */
   async flush(): Promise<void> {
     const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
     const { order, timers } = this.options
@@ -102,7 +106,7 @@ export class Webhooks {
     await this.saved.close()
   }
 
-  /** Takes over the configured webhooks; those that stay keep their events. */
+  /** Applies the configured webhooks. Unchanged webhooks keep their queued events. */
   reload({ webhooks: configs }: Pick<ServerConfig, 'webhooks'>): void {
     const wanted = new Map(configs.map((config) => [webhookKey(config), config]))
     for (const [key, webhook] of this.webhooks) {
@@ -118,7 +122,7 @@ export class Webhooks {
     }
   }
 
-  /** Reads the events that waited when the node stopped. */
+  /** Loads the events that were still queued when the node stopped. */
   async load(): Promise<void> {
     const { waiting } = await this.saved.load()
     for (const key of this.webhooks.keys()) {
@@ -151,7 +155,7 @@ export class Webhooks {
     })
   }
 
-  /** The file in `state_dir`: the events by the key of their webhook. */
+  /** Returns the contents of the state file: the queued events, by webhook key. */
   private content(): object {
     const lists = Array.from(
       this.webhooks,
@@ -161,13 +165,13 @@ export class Webhooks {
   }
 
   private waitingIds(): string[] {
-    // The beginning of a key is enough to tell the webhooks of a node apart.
+    // A prefix of the key is enough to distinguish a node's webhooks.
     return [...this.webhooks].flatMap(([key, { queue }]) =>
       Array.from(queue.events(), ({ id }) => key.slice(0, 8) + id),
     )
   }
 
-  /** Several webhooks may have one host. */
+  /** Sums the queue sizes by host, since several webhooks may share one. */
   private waitingByHost(): GaugeReading {
     const sizes = new Map<string, number>()
     for (const { host, queue } of this.webhooks.values()) {
@@ -221,7 +225,7 @@ export const webhooks = definePrimaryFeature({
   },
 })
 
-/** By the host of the URL. */
+/** Creates the delivery counters, labelled by the host of the webhook URL. */
 function countersOf(metrics: Metrics) {
   return {
     sent: metrics.counterFamily(
@@ -231,12 +235,13 @@ function countersOf(metrics: Metrics) {
     ),
     failed: metrics.counterFamily(
       'piko_webhooks_failed_total',
-      'Requests to a webhook that failed. They are repeated for an hour.',
+      'Failed requests to a webhook. They are retried for an hour.',
       ['webhook'],
     ),
     dropped: metrics.counterFamily(
       'piko_webhooks_dropped_total',
-      'Events that a webhook never got: it failed for an hour, responded 410, or too many waited.',
+      'Events never delivered to a webhook because it failed for an hour, responded with ' +
+        '410, or its queue overflowed.',
       ['webhook'],
     ),
   }

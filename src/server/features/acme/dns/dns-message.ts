@@ -24,7 +24,7 @@ export interface DnsRecord {
   readonly data: Buffer
 }
 
-/** A record of a response, with the offsets of itself and of its data. */
+/** A parsed resource record, with the offsets at which the record and its data start. */
 interface ReadRecord extends DnsRecord {
   readonly start: number
   readonly dataStart: number
@@ -33,12 +33,12 @@ interface ReadRecord extends DnsRecord {
 export interface DnsResponse {
   readonly bytes: Buffer
   readonly code: number
-  /** The records of all sections, in order. Names are in lower case and end with a dot. */
+  /** The records of all sections, in order. Names are lowercase and end with a dot. */
   readonly records: readonly ReadRecord[]
 }
 
 /**
- * Writes a query for the SOA record of `name` (RFC 1035 §4.1), or an update of the zone `name` (RFC
+ * Serializes either an SOA query for `name` (RFC 1035 §4.1) or an update of the zone `name` (RFC
  * 2136 §2). Both have the same layout:
  *
  *     header │ question, or zone │ no prerequisites │ updates
@@ -55,7 +55,10 @@ export function writeMessage(message: {
   return Buffer.concat([header, ...question, ...updates.map(writeRecord)])
 }
 
-/** A number as `name` is the offset at which the message has the name already (RFC 1035 §4.1.4). */
+/**
+ * Serializes a resource record. A numeric `name` is a compression pointer to that offset in the
+ * message (RFC 1035 §4.1.4).
+ */
 export function writeRecord(
   record: Omit<DnsRecord, 'name'> & { readonly name: string | number },
 ): Buffer {
@@ -65,7 +68,7 @@ export function writeRecord(
   return Buffer.concat([owner, fields, data])
 }
 
-/** Writes a name in canonical form: lower case, not compressed. Throws for an invalid name. */
+/** Serializes a name in canonical form (lowercase, uncompressed). Throws if the name is invalid. */
 export function writeName(name: string): Buffer {
   const labels = name === '.' ? [] : name.toLowerCase().replace(/\.$/, '').split('.')
   const parts = labels.map((label) => Buffer.from(label))
@@ -82,7 +85,9 @@ export function words(...values: readonly number[]): Buffer {
   return bytes
 }
 
-/** Reads a response, or the records of a query. Throws a RangeError if it is malformed. */
+/**
+ * Parses a response, or the records in a query. Throws a RangeError if the message is malformed.
+ */
 export function readResponse(bytes: Buffer): DnsResponse {
   let offset = HEADER_BYTES
   for (let left = bytes.readUInt16BE(4); left > 0; left--) offset = readName(bytes, offset).end + 4
@@ -102,8 +107,9 @@ export function readResponse(bytes: Buffer): DnsResponse {
 }
 
 /**
- * Reads a name that may be compressed (RFC 1035 §4.1.4). `end` is the offset after it. A dot within
- * a label becomes `\046`, as in a zone file, so that one label cannot pass for two.
+ * Parses a possibly compressed name (RFC 1035 §4.1.4). `end` is the offset after the name. A dot
+ * inside a label is escaped as `\046`, as in a zone file, so that one label cannot be mistaken for
+ * two.
  */
 export function readName(
   bytes: Buffer,
@@ -112,7 +118,7 @@ export function readName(
   let name = ''
   let size = 1
   let end: number | undefined
-  // The bound on steps ends a loop of pointers.
+  // The step limit protects against compression pointer loops.
   for (let offset = start, steps = 0; steps < NAME_BYTES_MAX; steps++) {
     const length = bytes.readUInt8(offset)
     if (length === 0) {

@@ -5,14 +5,14 @@ import type { AcmeDnsConfig } from '../settings.ts'
 import { runHook } from './run-hook.ts'
 import { updateZone, type TxtChange } from './update-zone.ts'
 
-/** How long one change of a DNS record may take. */
+/** The timeout for a single DNS record change. */
 const CHANGE_TIMEOUT_MS = 120_000
 
 /**
- * Answers dns-01 (RFC 8555 §8.4) through the hook or the name server of `acme.dns`. It makes one
- * change at a time, since many hooks read a zone, edit it and write it back. It does not check that
- * the record has spread to all name servers, but waits for `acme.dns.delay`. `onLeftOver` gets the
- * error if a record cannot be removed.
+ * Creates a dns-01 solver (RFC 8555 §8.4) that uses the hook or RFC 2136 server in `acme.dns`.
+ * Changes are serialized, because many hooks do a read-modify-write of the whole zone. The solver
+ * does not check for propagation; it just waits for `acme.dns.delay`. `onCleanupError` is called if
+ * a record cannot be removed.
  */
 export function dnsSolver(
   config: AcmeDnsConfig,
@@ -42,7 +42,7 @@ async function apply(config: AcmeDnsConfig, txt: TxtChange, signal?: AbortSignal
   signal?.throwIfAborted()
   const limit = new AbortController()
   const abort = (): void => limit.abort(signal?.reason)
-  const late = (): void => limit.abort(new Error(`the change of ${txt.name} took over 2 minutes`))
+  const late = (): void => limit.abort(new Error(`changing the DNS record ${txt.name} timed out after 2 minutes`))
   const timer = setTimeout(late, CHANGE_TIMEOUT_MS)
   signal?.addEventListener('abort', abort)
   try {

@@ -11,13 +11,13 @@ import { runHook } from './run-hook.ts'
 const shell = (script: string, args: string[] = [], { signal } = new AbortController()) =>
   runHook('/bin/sh', ['-c', script, 'hook', ...args], signal).catch(describeError)
 
-test('runHook: arguments arrive as they are, and a failure gives the last words', async () => {
+test('runHook: passes arguments verbatim and reports the tail of stderr on failure', async () => {
   expect(await shell('echo "$1" >&2; exit 3', ['$(id) *'])).toMatch(/exit code 3: \$\(id\) \*$/)
   expect(await shell('yes | head -c 1000000 >&2; echo end >&2; exit 1')).toMatch(/^.{0,400}y end$/)
   expect(await shell('echo fine >&2')).toBeUndefined()
 })
 
-test("runHook: a hook lacks Piko's variables, and its own secrets do not print", async () => {
+test("runHook: hides Piko's environment variables from the hook and masks secrets in its output", async () => {
   onTestFinished(() => void vi.unstubAllEnvs())
   vi.stubEnv('PIKO_CLUSTER_SECRET', 'of-the-cluster')
   vi.stubEnv('DNS_API_TOKEN', 'of-the-provider')
@@ -25,12 +25,12 @@ test("runHook: a hook lacks Piko's variables, and its own secrets do not print",
   expect(said).toContain(`: <> <${MASK}>`)
 })
 
-test('runHook: a missing program is named, and not looked for in the PATH', async () => {
+test('runHook: names a missing program in the error and does not search PATH', async () => {
   const error = await runHook('true', [], new AbortController().signal).catch(describeError)
   expect(error).toMatch(/^cannot run the hook true: .*ENOENT/)
 })
 
-test('runHook: the signal ends the hook and its children', async () => {
+test('runHook: aborting kills the hook and its children', async () => {
   const pipe = join(mkdtempSync(join(tmpdir(), 'piko-hook-')), 'pipe')
   execFileSync('mkfifo', [pipe])
   const stop = new AbortController()

@@ -5,22 +5,24 @@ import { MASK } from '../../../../std/mask-url.ts'
 import { oneLine } from '../protocol/acme-error.ts'
 
 const OUTPUT_LENGTH_MAX = 300
-/** How long to wait for the rest of standard error, which a child of the hook may keep open. */
+/**
+ * How long to wait for stderr to close after the hook exits. A child of the hook may keep it open.
+ */
 const OUTPUT_WAIT_MS = 1_000
 /** Shorter values are not masked, because they are likely to be ordinary words. */
 const SECRET_LENGTH_MIN = 8
 const SECRET_VARIABLE = /KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH/i
 
 /**
- * Runs the program of `acme.dns.hook`, without a shell. Unless the program exits with 0, it rejects
- * with the end of the program's standard error. An abort kills the program and its children.
+ * Runs the `acme.dns.hook` program, without a shell. If it does not exit with 0, rejects with the
+ * tail of its stderr. Aborting kills the program and its children.
  */
 export async function runHook(
   path: string,
   args: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  // The hook does not get Piko's own variables, which may hold keys.
+  // Do not pass Piko's environment variables to the hook, since they may contain secrets.
   const variables = Object.entries(process.env).filter(([name]) => !/^PI[KC]O_/.test(name))
   const child = spawn(resolve(path), args, {
     env: Object.fromEntries(variables),

@@ -19,7 +19,7 @@ function signedResponse(secret, requestMac) {
   return readResponse(Buffer.concat([header(1), record]))
 }
 
-test('signatureProblem: a response counts only with the right key and for its request', () => {
+test('verifySignature: accepts a response only if it is signed with the right key and matches the request', () => {
   const problemOf = (secret, requestMac) =>
     signatureProblem(signedResponse(secret, requestMac), KEY, {
       requestMac: REQUEST_MAC,

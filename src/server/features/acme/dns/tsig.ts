@@ -3,25 +3,28 @@ import type { SecretText } from '../../../../config/schema/secret-text.ts'
 import { CLASS, readName, TYPE, words, writeName, writeRecord } from './dns-message.ts'
 import type { DnsResponse } from './dns-message.ts'
 
-/** A key that a name server shares with Piko (RFC 8945). */
+/** A TSIG key shared between Piko and a name server (RFC 8945). */
 export interface TsigKey {
   readonly keyName: string
   /** For example `hmac-sha256`. */
   readonly keyAlgorithm: string
-  /** In base64. */
+  /** Base64-encoded. */
   readonly keySecret: SecretText
 }
 
-/** How far the clocks may differ; RFC 8945 §10 recommends this value. */
+/** The allowed clock skew. RFC 8945 §10 recommends this value. */
 const FUDGE_SECONDS = 300
 
 const ERRORS: Readonly<Record<number, string>> = {
-  16: 'it has another secret for the key (BADSIG)',
+  16: 'it has a different secret for the key (BADSIG)',
   17: 'it has no key of this name and algorithm (BADKEY)',
   18: 'its clock differs by more than 5 minutes (BADTIME)',
 }
 
-/** Appends the signature to a message without additional records (RFC 8945 §4.2). */
+/**
+ * Signs a message by appending a TSIG record (RFC 8945 §4.2). The message must not have any
+ * additional records yet.
+ */
 export function signMessage(
   message: Buffer,
   key: TsigKey,
@@ -41,8 +44,9 @@ export function signMessage(
 }
 
 /**
- * Verifies that a response is signed with the key, and answers the request with `requestMac` (RFC
- * 8945 §5.4). Returns what is wrong, or undefined. Throws a RangeError for a malformed signature.
+ * Verifies that a response is signed with `key` and belongs to the request whose MAC is
+ * `requestMac` (RFC 8945 §5.4). Returns an error message, or undefined if the signature is valid.
+ * Throws a RangeError if the signature is malformed.
  */
 export function signatureProblem(
   { bytes, records }: DnsResponse,
@@ -70,8 +74,8 @@ export function signatureProblem(
 }
 
 /**
- * The MAC covers the message, the key's name, class, TTL and algorithm, and then `rest`: the times
- * and the error (RFC 8945 §4.3).
+ * Computes the MAC over the message, the key's name, class, TTL and algorithm, and then `rest`,
+ * which holds the timers and the error code (RFC 8945 §4.3).
  */
 function macOf(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
   const { keyName, keyAlgorithm, keySecret } = key

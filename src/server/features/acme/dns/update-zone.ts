@@ -7,17 +7,17 @@ import { CLASS, OPCODE, readName, readResponse, TYPE, words, writeMessage } from
 import type { DnsRecord, DnsResponse } from './dns-message.ts'
 import { signatureProblem, signMessage, type TsigKey } from './tsig.ts'
 
-/** One value to add to a TXT record, or to remove from it. Its other values stay. */
+/** A value to add to or remove from a TXT record set. Other values in the set are left alone. */
 export interface TxtChange {
   readonly action: 'present' | 'cleanup'
-  /** Ends with a dot. */
+  /** A fully qualified name, with the trailing dot. */
   readonly name: string
   readonly value: string
 }
 
 interface NameServer extends TsigKey {
   readonly server: HostPort | undefined
-  /** If it is empty, the server is asked for the zone. */
+  /** If empty, the zone is looked up on the server. */
   readonly zone: string
 }
 
@@ -34,7 +34,7 @@ const IDLE_TIMEOUT_MS = 10_000
 const ALIASES_MAX = 8
 const NO_SUCH_NAME = 3
 
-/** The names of the response codes (RFC 2136 §2.2). */
+/** Response code names (RFC 2136 §2.2). */
 const CODES: Readonly<Record<number, string>> = {
   1: 'FORMERR',
   2: 'SERVFAIL',
@@ -45,20 +45,20 @@ const CODES: Readonly<Record<number, string>> = {
   10: 'NOTZONE',
 }
 
-/** Changes a TXT record by a signed dynamic update (RFC 2136). It is safe to repeat. */
+/** Changes a TXT record with a signed dynamic update (RFC 2136). Idempotent. */
 export async function updateZone(
   target: NameServer,
   change: TxtChange,
   signal: AbortSignal,
 ): Promise<void> {
   const { server } = target
-  assert(server !== undefined, 'rfc2136 has a server')
+  assert(server !== undefined, 'rfc2136.server is set')
   const ask: Ask = (request) => exchange({ ...target, server }, request, signal)
   try {
     const { name, zone } =
       target.zone === '' ? await locate(change.name, ask) : { ...change, zone: target.zone }
     const data = Buffer.concat([Buffer.of(change.value.length), Buffer.from(change.value)])
-    // §2.5.1 adds to a set of records, and §2.5.4 deletes one record from it.
+    // §2.5.1 adds a record to an RRset, and §2.5.4 deletes one record from it.
     const isAdded = change.action === 'present'
     const how = isAdded
       ? { class: CLASS.internet, ttl: TTL_SECONDS }
@@ -73,8 +73,8 @@ export async function updateZone(
 }
 
 /**
- * Follows CNAME records to the final name, and finds its zone. A CNAME that a wildcard has made is
- * no delegation: it leads to the nodes, and a record at the name itself overrides it (RFC 4592).
+ * Follows CNAME records to the final name and finds its zone. A CNAME synthesized from a wildcard
+ * is not followed: it points to the nodes, and a record at the name itself overrides it (RFC 4592).
  */
 async function locate(first: string, ask: Ask): Promise<{ name: string; zone: string }> {
   let name = first
@@ -85,10 +85,13 @@ async function locate(first: string, ask: Ask): Promise<{ name: string; zone: st
     }
     name = alias
   }
-  throw new Error('the name has too many aliases')
+  throw new Error('the CNAME chain is too long')
 }
 
-/** The answer for an alias is about its target, so the nearest name that is none tells the zone. */
+/**
+ * Finds the zone that contains `name`. The response for a CNAME describes its target's zone, so
+ * this walks up to the nearest ancestor that is not a CNAME.
+ */
 async function zoneOf(name: string, ask: Ask): Promise<string> {
   const { alias, zone, code } = await lookUp(name, ask)
   if (alias !== undefined && parentOf(name) !== '') return zoneOf(parentOf(name), ask)
@@ -129,8 +132,8 @@ async function exchange(
 }
 
 /**
- * Sends a message over TCP, where each message follows its length (RFC 1035 §4.2.2). Unlike UDP,
- * that needs no handling of lost or truncated messages.
+ * Sends a length-prefixed message over TCP (RFC 1035 §4.2.2) and returns the response. Unlike UDP,
+ * TCP needs no handling of lost or truncated messages.
  */
 async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
   const socket = addAbortSignal(signal, connect({ ...server, timeout: IDLE_TIMEOUT_MS }))

@@ -56,22 +56,22 @@ test.each([
   ],
   ['the largest query', padded(MESSAGE_BYTES_MAX), 'ok aa txt opt'],
   ['a larger query', padded(MESSAGE_BYTES_MAX + 1), 'FORMERR'],
-])('ChallengeZones: the response to %s', (_, query, expected) => {
+])('ChallengeZones: responds correctly to %s', (_, query, expected) => {
   expect(ask(query)).toBe(expected)
 })
 
-test('ChallengeZones: the question keeps its case, and nothing may be cached', () => {
+test('ChallengeZones: preserves the letter case of the question and disables caching', () => {
   const query = named('_aCmE-ChaLLenge.PIKO.tesT')
   const response = delegated(new ChallengeZones()).respond(query, 'udp')
   expect(response.subarray(12, query.length)).toEqual(query.subarray(12))
   expect(readResponse(response).records).toMatchObject([{ name: `${ZONE}.`, ttl: 0 }])
 })
 
-test('ChallengeZones: a node that lacks the records denies nothing', () => {
+test('ChallengeZones: gives no negative answers before the records are synced', () => {
   expect(ask(dnsQuery(), new ChallengeZones())).toBe('SERVFAIL')
 })
 
-test('ChallengeZones: a withdrawn challenge leaves the others', () => {
+test('ChallengeZones: withdrawing one challenge keeps the other challenges', () => {
   const zones = delegated(new ChallengeZones(), ['one', 'two'])
   zones.withdraw('one')
   const { records } = readResponse(zones.respond(dnsQuery(), 'udp'))
@@ -86,7 +86,7 @@ test.each([
   [21, [edns({ size: 4_096 })], 'udp', 21],
   [22, [edns({ size: 4_096 })], 'udp', 0],
   [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
-])('ChallengeZones: %i values fit or are truncated (%#)', (count, additional, transport, sent) => {
+])('ChallengeZones: a response with %i values is truncated only if it does not fit (%#)', (count, additional, transport, sent) => {
   const zones = delegated(
     new ChallengeZones(),
     Array.from({ length: count }, (_, i) => String(i).padEnd(43)),

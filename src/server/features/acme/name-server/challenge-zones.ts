@@ -1,26 +1,33 @@
-// The answers of the name server. No network and no clock: a query goes in, a response comes out.
+// Builds the name server's responses. Sans-I/O: it takes a query and returns a response.
 
 import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { CLASS, HEADER_BYTES, OPCODE, readName, readResponse, TYPE } from '../dns/dns-message.ts'
 import { words, writeName, writeRecord, type DnsRecord } from '../dns/dns-message.ts'
 
-/** The largest query and the largest datagram. IPv6 carries it whole on every link. */
+/** The maximum size of a query and of a UDP response. This size is never fragmented over IPv6. */
 export const MESSAGE_BYTES_MAX = 1_232
-/** The largest datagram for a client without EDNS (RFC 1035 §2.3.4). */
+/** The maximum UDP response size for clients without EDNS (RFC 1035 §2.3.4). */
 const PLAIN_BYTES_MAX = 512
-/** A query has at most an OPT record, a signature, and the SOA record of an IXFR. */
+/** A query carries at most an OPT record, a signature and the SOA record of an IXFR. */
 const QUERY_RECORDS_MAX = 3
-/** How many challenges are answered at once, the newest ones. Eight orders run at most. */
+/**
+ * The maximum number of challenges served at once; the oldest are evicted. At most eight orders run
+ * concurrently.
+ */
 export const VALUES_MAX = 64
 
 const PREFIX = '_acme-challenge.'
-/** The mailbox of the SOA record, which nobody reads. The doctor recognizes a node by it. */
+/** The placeholder mailbox in the SOA record. `piko doctor` uses it to recognize a Piko node. */
 const MAILBOX = 'nobody.invalid'
-/** A serial, and times for secondary servers, which the zone never has. The last is TTL_SECONDS. */
+/**
+ * The SOA serial and the timers for secondary servers, which the zone never has. The last field is
+ * TTL_SECONDS.
+ */
 const SOA_NUMBERS = words(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
 /**
- * Resolvers may cache nothing, and no absence either (RFC 2308 §5). A wildcard and its base name
- * are validated at one name within a second, and a new attempt must see its new value.
+ * Disables caching in resolvers, including negative caching (RFC 2308 §5). A wildcard and its base
+ * name are validated at the same DNS name within a second, and each new attempt must see its new
+ * value.
  */
 const TTL_SECONDS = 0
 
@@ -42,18 +49,27 @@ const CODE = {
   badVersion: 16,
 } as const
 
-/** The domains whose `_acme-challenge` names lead to the nodes, and the host in the NS records. */
+/**
+ * The domains whose `_acme-challenge` names are delegated to the nodes, and the host that their NS
+ * records point to.
+ */
 export interface Delegation {
-  /** In lower case, without a last dot. */
+  /** Lowercase, without a trailing dot. */
   readonly domains: readonly string[]
   readonly nameServer: string
 }
 
-/** `truncated` is a datagram beyond the rate. It sends the client to TCP (RFC 1035 §4.1.1). */
+/**
+ * `truncated` is a UDP query over the rate limit. Its truncated response makes the client retry
+ * over TCP (RFC 1035 §4.1.1).
+ */
 export type Transport = 'tcp' | 'udp' | 'truncated'
 
 interface Query {
-  /** The question as it came, since resolvers check the case of its letters. May be empty. */
+  /**
+   * The raw question section, echoed verbatim because resolvers check its letter case. May be
+   * empty.
+   */
   readonly question: Buffer
   readonly name: string
   readonly options: readonly DnsRecord[]
@@ -62,24 +78,27 @@ interface Query {
 interface Outcome {
   readonly code: number
   readonly answers?: readonly Buffer[]
-  /** The SOA record of an empty answer (RFC 2308 §3). */
+  /** The SOA record for the authority section of a negative response (RFC 2308 §3). */
   readonly authority?: Buffer
 }
 
 /**
- * The zones `_acme-challenge.<domain>` of the delegated domains. Each has a single name, with an
- * SOA record, an NS record, and a TXT record for each pending challenge (RFC 8555 §8.4).
+ * The `_acme-challenge.<domain>` zones of the delegated domains. Each zone has only its apex, with
+ * an SOA record, an NS record and one TXT record per pending challenge (RFC 8555 §8.4).
  *
- *     the zone's name    TXT, SOA, NS     the records; ANY gets the SOA record (RFC 8482 §4.1)
- *                        another type     no records, and the SOA record
- *     a name below it                     NXDOMAIN, and the SOA record
- *     other names and classes, transfers  REFUSED
+ *     zone apex    TXT, SOA, NS     the records; ANY gets the SOA record (RFC 8482 §4.1)
+ *                  any other type   no records, plus the SOA record
+ *     a name below the apex         NXDOMAIN, plus the SOA record
+ *     other names, other classes,   REFUSED
+ *     zone transfers
  *
- * The zone's name exists even without a challenge: a resolver that has seen NXDOMAIN may deny the
- * name for every type (RFC 8020 §2).
+ * The apex exists even without a pending challenge, because a resolver that has seen NXDOMAIN may
+ * treat the name as nonexistent for every type (RFC 8020 §2).
  */
 export class ChallengeZones {
-  /** Undefined until the node has the records of its cluster. Until then queries get SERVFAIL. */
+  /**
+   * Undefined until the node has synced the cluster's records. Until then, queries get SERVFAIL.
+   */
   private zones: { readonly names: ReadonlySet<string>; readonly server: Buffer } | undefined
   private readonly values = new BoundedMap<string, { zone: string; text: string }>(VALUES_MAX)
 
@@ -87,7 +106,7 @@ export class ChallengeZones {
     this.zones = { names: new Set(domains.map(zoneOf)), server: writeName(nameServer) }
   }
 
-  /** Adds a TXT record, under a key of the caller's choice. `text` has at most 255 bytes. */
+  /** Adds a TXT record under a caller-chosen key. `text` must not exceed 255 bytes. */
   present(key: string, domain: string, text: string): void {
     this.values.set(key, { zone: zoneOf(domain), text })
   }
@@ -96,7 +115,10 @@ export class ChallengeZones {
     this.values.delete(key)
   }
 
-  /** Never throws. Undefined for what is no query: two servers must not answer each other. */
+  /**
+   * Returns the response to a query. Never throws. Returns undefined if the message is not a query,
+   * so that two servers cannot answer each other in a loop.
+   */
   respond(bytes: Buffer, transport: Transport): Buffer | undefined {
     if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) {
       return undefined
@@ -118,12 +140,13 @@ export class ChallengeZones {
     if (this.zones === undefined) return { code: CODE.failure }
     const type = question.readUInt16BE(question.length - 4)
     const isInternet = question.readUInt16BE(question.length - 2) === CLASS.internet
-    // A domain has no `_`, so only the last such label can begin a zone.
+    // Delegated domains contain no `_`, so only the last `_acme-challenge` label can start a zone.
     const zone = name.slice(name.lastIndexOf(`.${PREFIX}`) + 1)
     const isTransfer = type === TYPE.axfr || type === TYPE.ixfr
     if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: CODE.refused }
 
-    // The zone's name is the end of the question's name, and one byte longer than its text.
+    // The zone name is a suffix of the question name. On the wire it is one byte longer than as a
+    // string.
     const owner = HEADER_BYTES + question.length - 4 - (zone.length + 1)
     const record = (kind: number, ...data: readonly Buffer[]): Buffer => {
       const fields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
@@ -147,7 +170,10 @@ function zoneOf(domain: string): string {
   return `${PREFIX}${domain}.`
 }
 
-/** Whether the data of an OPT record is a row of code, length and value (RFC 6891 §6.1.2, §7). */
+/**
+ * Whether an OPT record's data is a well-formed sequence of code, length and value (RFC 6891
+ * §6.1.2, §7).
+ */
 function hasWholeOptions(data: Buffer): boolean {
   let offset = 0
   while (offset + 4 <= data.length) offset += 4 + data.readUInt16BE(offset + 2)
@@ -156,7 +182,7 @@ function hasWholeOptions(data: Buffer): boolean {
 
 const MALFORMED: Query = { question: Buffer.of(), name: '', options: [] }
 
-/** The counts are checked first, since they bound the work. */
+/** Parses a query. The section counts are checked first, to bound the parsing work. */
 function readQuery(bytes: Buffer): Query {
   const [questions, additional] = [bytes.readUInt16BE(4), bytes.readUInt16BE(10)]
   const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + additional
@@ -168,7 +194,8 @@ function readQuery(bytes: Buffer): Query {
     const options = records.slice(count - additional).filter(({ type }) => type === TYPE.opt)
     if (questions === 0) return { ...MALFORMED, options }
     const { name, end, isCompressed } = readName(bytes, HEADER_BYTES)
-    // No name precedes the first one, so a pointer in it is wrong (RFC 1035 §4.1.4).
+    // The question holds the first name in the message, so a compression pointer in it is invalid
+    // (RFC 1035 §4.1.4).
     if (isCompressed) return MALFORMED
     return { question: bytes.subarray(HEADER_BYTES, end + 4), name, options }
   } catch {
@@ -177,8 +204,9 @@ function readQuery(bytes: Buffer): Query {
 }
 
 /**
- * A truncated response has the header, the question and the OPT record alone (RFC 6891 §7). So it
- * is never larger than its query, and a forged sender's address amplifies nothing.
+ * Serializes a response. A truncated response has only the header, the question and the OPT record
+ * (RFC 6891 §7). It is therefore never larger than the query, and useless for amplification attacks
+ * with a spoofed source address.
  */
 function writeResponse(bytes: Buffer, query: Query, outcome: Outcome, how: Transport): Buffer {
   const { question, options } = query
@@ -197,13 +225,17 @@ function writeResponse(bytes: Buffer, query: Query, outcome: Outcome, how: Trans
     return Buffer.concat([header, question, ...body, ...additional])
   }
   const whole = write(0, [answers.length, records.length - answers.length], records)
-  // RFC 6891 §6.2.3: the class of OPT is the client's limit, and less than 512 counts as 512.
+  // RFC 6891 §6.2.3: the OPT class field is the client's UDP size limit. Values below 512 count as
+  // 512.
   const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(PLAIN_BYTES_MAX, option?.class ?? 0))
   const fits = how === 'tcp' || records.length === 0 || (how === 'udp' && whole.length <= bytesMax)
   return fits ? whole : write(FLAG.truncated, [0, 0], [])
 }
 
-/** Version 0, the upper bits of the code, and the query's DO bit (RFC 3225 §3). */
+/**
+ * Builds the response's OPT record: EDNS version 0, the upper bits of the response code, and the
+ * query's DO bit (RFC 3225 §3).
+ */
 function optionsRecord(ofQuery: DnsRecord, code: number): Buffer {
   const ttl = ((code >> 4) << 24) | (ofQuery.ttl & DNSSEC_OK)
   const fields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }

@@ -11,8 +11,8 @@ import type { NameServer } from './name-server.ts'
 const KEY_PREFIX = challengeKey('dns-01', '')
 
 /**
- * Runs the NameServer of a node with `acme.dns.bind_addr`, and feeds it with the settings and the
- * records. Other nodes never load its code.
+ * Runs the NameServer on a node with `acme.dns.bind_addr`, and keeps it up to date with the
+ * configuration and the challenge records. Nodes without that setting never load the server's code.
  */
 export class DelegatedZones {
   readonly challengeHandler = recordHandler(CHALLENGE, (key) => this.update(key))
@@ -26,7 +26,7 @@ export class DelegatedZones {
     this.primary = primary
   }
 
-  /** Opens the port early, so that a node which cannot have it never joins its cluster. */
+  /** Binds the port early, so that a node which cannot bind it fails before joining the cluster. */
   async load(): Promise<void> {
     const { config, limits, logger } = this.node
     const { bindAddr } = config.acme.dns
@@ -37,7 +37,7 @@ export class DelegatedZones {
     logger.child('acme').info('name server started', { address })
   }
 
-  /** Begins to answer, now that the node has the records of its cluster. */
+  /** Starts answering queries. Called once the node has synced the cluster's records. */
   start(): void {
     if (this.server === undefined) return
     this.isStarted = true
@@ -50,7 +50,7 @@ export class DelegatedZones {
     if (this.isStarted && delegation !== undefined) this.server?.zones.delegate(delegation)
   }
 
-  /** The NS records that the operator has to create, for the API. */
+  /** Lists the NS records that the operator must create, for the admin API. */
   documents(): Pick<CertificatesDocument, 'delegations'> {
     const delegation = delegationOf(this.primary.configuration.inForce)
     if (delegation === undefined) return {}

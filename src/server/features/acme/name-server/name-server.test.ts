@@ -32,7 +32,7 @@ async function answered(socket) {
   expect(String((await once(socket, 'data'))[0])).toMatch(/one$/)
 }
 
-test('NameServer: when full, the client with the most connections loses its oldest', async () => {
+test('NameServer: at the connection limit, evicts the oldest connection of the client with the most', async () => {
   const { dial, exceeded } = await start()
   const [quiet, oldest] = [await dial('127.0.0.2'), await dial()]
   await Promise.all(Array.from({ length: CONNECTIONS_MAX - 2 }, async () => dial()))
@@ -44,7 +44,7 @@ test('NameServer: when full, the client with the most connections loses its olde
   await answered(quiet)
 })
 
-test('NameServer: a connection ends in time, although its client is active', async () => {
+test('NameServer: closes a connection after its maximum lifetime even if the client is active', async () => {
   const { dial, timers } = await start()
   const socket = await dial()
   const [deadline] = timers
@@ -54,7 +54,7 @@ test('NameServer: a connection ends in time, although its client is active', asy
   await once(socket, 'close')
 })
 
-test('NameServer: it does not share its UDP port', async () => {
+test('NameServer: does not share its UDP port with another socket', async () => {
   const other = createSocket({ type: 'udp4', reuseAddr: true })
   onTestFinished(() => void other.close())
   await once(other.bind(0, '127.0.0.1'), 'listening')

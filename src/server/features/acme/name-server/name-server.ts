@@ -11,26 +11,26 @@ import { ChallengeZones } from './challenge-zones.ts'
 import { QueryLimits } from './query-limits.ts'
 
 export const CONNECTIONS_MAX = 256
-/** How long a connection lasts, whatever its client sends or fails to read (RFC 7766 §6.2.3). */
+/** The maximum lifetime of a TCP connection, regardless of client activity (RFC 7766 §6.2.3). */
 export const CONNECTION_MS = 10_000
-/** Datagrams that may wait for a full link. */
+/** The maximum number of datagrams in the send queue. Further responses are dropped. */
 const UNSENT_MAX = 1_000
-/** With port 0, the port that TCP gets may be taken for UDP. */
+/** Bind attempts for port 0, where the port assigned for TCP may already be in use for UDP. */
 const ATTEMPTS_MAX = 5
 
 const PORT_NAME = 'acme.dns'
 const RESOLVER_REMEDY =
-  'a local resolver, such as systemd-resolved or dnsmasq, may hold it on loopback; set ' +
-  'acme.dns.bind_addr to the address of this machine at which queries arrive, ' +
-  'as in 10.0.0.5:53'
+  'a local resolver, such as systemd-resolved or dnsmasq, may be using the port on loopback; ' +
+    'set acme.dns.bind_addr to the address on which this machine receives queries, such as ' +
+    '10.0.0.5:53'
 
 export type NameServerLimit = 'dns_queries' | 'dns_connections'
 
 /**
- * The sockets of `acme.dns.bind_addr`: an authoritative name server for the challenges of dns-01.
- * It runs in the primary process, and never sends a query.
+ * An authoritative name server for dns-01 challenges, listening on `acme.dns.bind_addr`. It runs in
+ * the primary process and never sends queries.
  *
- *     UDP, TCP ─▶ QueryLimits ─▶ ChallengeZones ◀─ the records of challenges, the settings
+ *     UDP, TCP ─▶ QueryLimits ─▶ ChallengeZones ◀─ challenge records, configuration
  */
 export class NameServer {
   readonly zones = new ChallengeZones()
@@ -39,14 +39,14 @@ export class NameServer {
   private readonly limits: QueryLimits
   private readonly server = createServer({ noDelay: true }, (socket) => this.accept(socket))
   private readonly datagramSockets: DatagramSocket[] = []
-  /** The network of each connection's client, the oldest connection first. */
+  /** Maps each connection to its client's IP prefix, oldest connection first. */
   private readonly connections = new Map<Socket, string>()
 
   constructor(exceeded: NameServer['exceeded'], timers: NameServer['timers'] = SYSTEM_TIMERS) {
     this.exceeded = exceeded
     this.timers = timers
     this.limits = new QueryLimits(this.zones, (address) => exceeded('dns_queries', address))
-    // A failed accept, as without descriptors, costs only that connection.
+    // A failed accept (out of file descriptors, for example) affects only that connection.
     this.server.on('error', () => {})
   }
 
@@ -55,7 +55,7 @@ export class NameServer {
     try {
       const bound = await listen(this.server, address, PORT_NAME)
       const { address: host } = this.server.address() as AddressInfo
-      // Whether one socket receives both families of IP depends on the system's settings.
+      // Bind IPv4 and IPv6 separately, since dual-stack behaviour depends on system settings.
       for (const one of host === '::' ? ['0.0.0.0', host] : [host]) await this.bind(one, bound)
       return bound
     } catch (error) {
@@ -81,7 +81,7 @@ export class NameServer {
       if (response === undefined || socket.getSendQueueCount() >= UNSENT_MAX) return
       socket.send(response, from.port, from.address)
     })
-    // A sender that cannot be reached loses only its response.
+    // A send error only loses the response to that client.
     socket.on('error', () => {})
     await once(socket.bind(address.port, host), 'listening').catch((cause: unknown) => {
       throw listenError(address, PORT_NAME, toError(cause))
@@ -107,8 +107,8 @@ export class NameServer {
   }
 
   /**
-   * Closes the oldest connection of the client that has the most. To refuse the new one would let
-   * anyone keep the authority out with idle connections.
+   * Closes the oldest connection of the client with the most connections. Refusing the new
+   * connection instead would let anyone lock the CA out by holding idle connections.
    */
   private makeRoom(): void {
     const counts = new Map<string, number>()

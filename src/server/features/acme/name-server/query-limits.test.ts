@@ -9,7 +9,7 @@ const QUERY = dnsQuery()
 const ANSWER = delegated(new ChallengeZones()).respond(QUERY, 'tcp')
 const times = (count, bytes) => Buffer.concat(Array.from({ length: count }, () => bytes))
 
-test('QueryLimits: beyond the rates UDP is truncated, then dropped, and TCP still works', () => {
+test('QueryLimits: over the rate limits, UDP responses are truncated and then dropped, while TCP still works', () => {
   let exceeded = 0
   const limits = new QueryLimits(delegated(new ChallengeZones()), () => exceeded++)
   const sizes = Array.from({ length: QUERIES_PER_SECOND + 1 }, () => {
@@ -38,12 +38,12 @@ test.each([
   ],
   ['a greater length', framed(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 2), 0, true],
   ['a query and an empty message', Buffer.concat([framed(QUERY), Buffer.alloc(2)]), 1, true],
-])('QueryLimits: a connection with %s', (_, sent, answers, isLast) => {
+])('QueryLimits: handles a TCP connection with %s', (_, sent, answers, isLast) => {
   const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).stream('')
   expect(read(sent, 0)).toEqual({ bytes: times(answers, framed(ANSWER)), isLast })
 })
 
-test('QueryLimits: connections are closed beyond the rate of TCP', () => {
+test('QueryLimits: closes connections that exceed the TCP rate limit', () => {
   const limits = new QueryLimits({ respond: () => ANSWER }, () => {})
   const ends = Array.from({ length: QUERIES_PER_SECOND + 1 }, () => {
     return limits.stream('')(framed(QUERY), 0).isLast

@@ -1,29 +1,37 @@
-// The limits of the name server. No network and no clock: bytes and `nowMs` go in, bytes come out.
+// Rate limits for the name server. Sans-I/O: it takes bytes and `nowMs`, and returns bytes.
 
 import { WindowCounter } from '../../../../std/window-counter.ts'
 import { words } from '../dns/dns-message.ts'
 import { MESSAGE_BYTES_MAX, type ChallengeZones } from './challenge-zones.ts'
 
-/** Whole answers over UDP in a second. A validation takes a few dozen queries. */
+/**
+ * The rate limit for full (untruncated) UDP responses. One validation takes a few dozen queries.
+ */
 export const ANSWERS_PER_SECOND = 200
-/** Queries that are read in a second, over UDP and again over TCP. */
+/** The rate limit for processing queries. Applies to UDP and TCP separately. */
 export const QUERIES_PER_SECOND = 5_000
-/** The queries of one connection. It bounds the responses that wait for a client (RFC 7766 §10). */
+/**
+ * The maximum number of queries per connection. Bounds the responses buffered for a client (RFC
+ * 7766 §10).
+ */
 export const CONNECTION_QUERIES_MAX = 32
 
-/** No datagram can go to port 0. The services at the others answer anything, so a loop begins. */
+/**
+ * Source ports that get no response. Port 0 is not a valid destination, and the other services
+ * (echo, chargen and so on) reply to anything, which would start a packet loop.
+ */
 const UNANSWERED_PORTS: ReadonlySet<number> = new Set([0, 7, 13, 17, 19, 37])
 
-/** What to write to a connection, and whether to close it then. */
+/** The bytes to write to a TCP connection, and whether to close it afterwards. */
 export interface StreamReply {
   readonly bytes: Buffer
   readonly isLast: boolean
 }
 
 /**
- * Takes queries from datagrams and streams to the zones, within the limits. The rates are those of
- * all senders together, because the sender of a datagram can be forged. UDP and TCP count apart,
- * so a resolver that a flood has sent to TCP is answered there.
+ * Rate-limits UDP and TCP queries before passing them to the zones. The limits are global rather
+ * than per client, because UDP source addresses can be spoofed. UDP and TCP are counted separately,
+ * so a resolver that falls back to TCP during a UDP flood still gets an answer.
  */
 export class QueryLimits {
   private readonly zones: Pick<ChallengeZones, 'respond'>
@@ -31,13 +39,13 @@ export class QueryLimits {
   private readonly datagrams = new WindowCounter()
   private readonly streamed = new WindowCounter()
 
-  /** `exceeded` hears of each query beyond a rate. */
+  /** `onLimitExceeded` is called for each query over a rate limit. */
   constructor(zones: QueryLimits['zones'], exceeded: QueryLimits['exceeded']) {
     this.zones = zones
     this.exceeded = exceeded
   }
 
-  /** The response to a datagram, if it gets one. */
+  /** Returns the response to a UDP query, or undefined if the query is dropped. */
   datagram(
     bytes: Buffer,
     from: { readonly address: string; readonly port: number },
@@ -50,8 +58,8 @@ export class QueryLimits {
   }
 
   /**
-   * Returns the reader of a new connection, where each message follows its length (RFC 1035
-   * §4.2.2). It takes pieces of any size, and must not be called after its last reply.
+   * Returns a reader for the length-prefixed messages of a new TCP connection (RFC 1035 §4.2.2).
+   * The reader accepts chunks of any size, and must not be called again after it returns `isLast`.
    */
   stream(address: string): (piece: Buffer, nowMs: number) => StreamReply {
     let held = Buffer.of()

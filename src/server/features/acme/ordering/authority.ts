@@ -11,35 +11,39 @@ import { AcmeError } from '../protocol/acme-error.ts'
 import { newPrivateKey } from '../protocol/x509.ts'
 import { ACCOUNT, accountIdOf, type StoredAccount } from '../records.ts'
 
-/** An account that replaced a dead one is not replaced in turn before it has this age. */
+/** The minimum time between two automatic replacements of an unusable account. */
 const REPLACE_AFTER_MS = DAY_MS
 
-/** The cluster's account, which the authority knows and the records hold. */
+/** The cluster's ACME account, registered with the CA and stored in the records. */
 export interface Account {
   readonly client: AcmeClient
-  /** A hash of its key. Unlike the URL, it stays if the authority has to register the key again. */
+  /**
+   * A hash of the account key. Unlike the URL, it does not change if the key has to be registered
+   * again.
+   */
   readonly id: string
 }
 
 /**
- * Keeps the cluster's account at the authority. All nodes share one for each directory.
+ * Manages the cluster's ACME account. All nodes share one account per directory.
  *
- * A key is stored only after the authority has registered it. So a node that never reached the
- * authority holds nothing that would be newer than the account in a backup. If several nodes
- * register at once, a compare-and-set picks one key for all.
+ * A key is stored only after the CA has registered it. A node that never reached the CA therefore
+ * has no record that could win over the account in a restored backup. If several nodes register at
+ * once, a compare-and-set picks one key for all of them.
  */
 export class Authority {
   private readonly node: Pick<NodeServices, 'config' | 'records'>
   private readonly logger: Logger
   private readonly trust: ClientTlsFiles
   private readonly recordKey: string
-  /** Changes of the account run one at a time, so that concurrent orders make only one. */
+  /** Serializes account changes, so that concurrent orders create only one account. */
   private readonly changes = new SerialQueue()
-  /** The cached client, and the key, trust and binding that it was made with. */
+  /** The cached client, and the account key, TLS settings and EAB key that it was created with. */
   private known: { readonly parts: readonly unknown[]; readonly client: AcmeClient } | undefined
   /**
-   * The key of the next account. It stays until it is stored: a registration may have succeeded
-   * although its response was lost, and some authorities accept a binding only once.
+   * The key for the next account. It is reused until it has been stored, because a registration may
+   * have succeeded even though its response was lost, and some CAs accept an external account
+   * binding only once.
    */
   private nextKey: string | undefined
 
@@ -52,14 +56,17 @@ export class Authority {
     this.recordKey = accountIdOf(directory)
   }
 
-  /** A client for renewal information and revocations, which need no account. Not for orders. */
+  /**
+   * Returns a client for ARI and revocation requests, which need no account. Do not use it for
+   * orders.
+   */
   async client(): Promise<AcmeClient> {
     return this.clientOf(this.stored?.key ?? (this.nextKey ??= newPrivateKey()))
   }
 
   /**
-   * Runs a task with the account, which it registers first if there is none. If the account turns
-   * out to be dead, it replaces the account and runs the task once more.
+   * Runs a task with the account, registering one first if necessary. If the account turns out to
+   * be unusable, replaces it and retries the task once.
    */
   async withAccount<Result>(
     signal: AbortSignal,
@@ -68,7 +75,7 @@ export class Authority {
     const key = await this.keyInUse(signal)
     try {
       const result = await task(await this.accountOf(key, signal))
-      // The client registers its key again if the authority has forgotten it.
+      // The client may have re-registered a key that the CA no longer knew. Store the new URL.
       await this.accountOf(key, signal).catch(() => {})
       return result
     } catch (error) {
@@ -79,8 +86,8 @@ export class Authority {
   }
 
   /**
-   * Registers a new key, stores it for the cluster in place of the old one, and resolves with the
-   * account's URL. If the authority refuses, the old account stays.
+   * Registers a new key, stores it as the cluster's account, and returns the account URL. If the CA
+   * rejects the registration, the old account is kept.
    */
   async replaceAccount(signal: AbortSignal): Promise<string> {
     return this.changes.run(async () => {
@@ -91,7 +98,7 @@ export class Authority {
     })
   }
 
-  /** Stores the URL of an account that has none in its record. */
+  /** Backfills the account URL if the stored record does not have one. */
   async learnUrl(signal: AbortSignal): Promise<void> {
     const { stored } = this
     if (stored !== undefined && stored.url === undefined) await this.accountOf(stored.key, signal)
@@ -101,7 +108,7 @@ export class Authority {
     return this.node.records.get(ACCOUNT, this.recordKey)?.value
   }
 
-  /** A compare-and-set fetches the cluster's newest version, even if it writes nothing. */
+  /** Reads the cluster's latest account record. A no-op compare-and-set forces the fetch. */
   private async newest(): Promise<StoredAccount | undefined> {
     await this.node.records.compareAndSet(ACCOUNT, this.recordKey, () => undefined, 'best-effort')
     return this.stored
@@ -113,14 +120,17 @@ export class Authority {
     return (this.stored ?? (await this.changes.run(first))).key
   }
 
-  /** Asks the authority for the URL once for each client, and corrects the record if it differs. */
+  /**
+   * Returns the account for a key. Fetches its URL from the CA once per client, and updates the
+   * record if the URL has changed.
+   */
   private async accountOf(key: string, signal: AbortSignal): Promise<Account> {
     const client = this.clientOf(key)
     const url = await client.register(signal)
     const { stored } = this
     if (stored?.key === key && stored.url !== url) {
       await this.swap(key, { ...stored, url })
-      const reason = 'the authority had forgotten the one before'
+      const reason = 'the CA no longer knew the previous account'
       if (stored.url !== undefined) this.logger.warn('acme account replaced', { url, reason })
     }
     return { client, id: hashOf(key).toString('hex') }
@@ -135,7 +145,8 @@ export class Authority {
     if (held !== undefined && held.key !== deadKey) return held
     const allowedMs = (held?.replacedMs ?? -Infinity) + REPLACE_AFTER_MS
     if (Date.now() < allowedMs) {
-      const message = `the new account is dead too, and is replaced after ${timeText(allowedMs)}`
+      const message = 'the replacement account is unusable too, and will be replaced after ' +
+        `${timeText(allowedMs)}`
       throw new AcmeError('account', message, { cause })
     }
     const registered = await this.registerNext(signal)
@@ -155,7 +166,9 @@ export class Authority {
     }
   }
 
-  /** Stores `value` unless another node has changed the key. Resolves with the one that holds. */
+  /**
+   * Stores `value` unless another node has changed the key. Returns the account that is now stored.
+   */
   private async swap(before: string | undefined, value: StoredAccount): Promise<StoredAccount> {
     await this.node.records.compareAndSet(
       ACCOUNT,
@@ -164,7 +177,7 @@ export class Authority {
       'best-effort',
     )
     const { stored } = this
-    if (stored === undefined) throw new Error('the account that another node made has not arrived')
+    if (stored === undefined) throw new Error('the account created by another node has not been replicated to this node yet')
     if (stored.key === this.nextKey) this.nextKey = undefined
     return stored
   }

@@ -16,18 +16,24 @@ import { dueMs, hasFailedOtherwise, latestRenewalMs, waitsByItself } from './sch
 import { challengesOf, nameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
-/** The next plan waits this many times as long as the last one took: 2 % of the time at most. */
+/**
+ * The delay until the next plan, as a multiple of the time the last one took to compute. This caps
+ * planning at 2 % of the time.
+ */
 const PLAN_SPACING = 50
-/** How many jobs run at once in each lane. */
+/** The maximum number of concurrent jobs per lane. */
 const JOBS_MAX = 4
-/** The wait after a name's records could not be written, or a newer node had another directory. */
+/**
+ * The backoff after failing to write a name's records, or after finding that a newer node uses a
+ * different directory.
+ */
 const BACKOFF_MS = 10_000
-/** The same warning is logged at most once in this time. */
+/** Identical warnings are logged at most once per interval. */
 const REPEAT_MS = 3_600_000
 
 /**
- * Each lane has its own limit of jobs, so that a flood of new endpoints never delays a renewal. The
- * names of the settings always count as renewals.
+ * A class of jobs with its own concurrency limit, so that a flood of new endpoints never delays a
+ * renewal. Names from the configuration always use the `renewals` lane.
  */
 type Lane = 'renewals' | 'new' | 'renewal-info'
 
@@ -37,15 +43,15 @@ interface Job {
 }
 
 /**
- * Orders and renews the certificates of the cluster. It runs on every node with `tls.acme`. Each
- * node computes the plan by itself, and the node that gets the lease carries out what is due.
+ * Orders and renews the cluster's certificates. It runs on every node with `tls.acme`. Each node
+ * computes the plan independently, and the node that acquires the lease runs the jobs that are due.
  *
  *     settings, endpoints, records ─▶ OrderPlan ─▶ OrderLease ─▶ NameOrders ─▶ records
  *
- * The manager keeps nothing that another node would need: the state of each order is in the
- * records. When the node stops or loses the lease, its jobs are aborted, and the next holder
- * resumes them. While jobs wait for a slow authority, the node keeps renewing the lease, and the
- * existing certificates stay in use.
+ * The manager holds no state that another node would need: the state of each order is in the
+ * records. When the node stops or loses the lease, its jobs are aborted and the next lease holder
+ * resumes them. While jobs wait for a slow CA, the node keeps renewing the lease and existing
+ * certificates stay in use.
  */
 export class CertificateManager {
   readonly levers: Levers
@@ -54,13 +60,13 @@ export class CertificateManager {
   private readonly logger: Logger
   private readonly lease: OrderLease
   private readonly orders: NameOrders
-  /** The lane of each name that has a job. */
+  /** Maps each name with a running job to the job's lane. */
   private readonly running = new Map<string, Lane>()
-  /** The names that wait for BACKOFF_MS. */
+  /** The names that are currently backing off for BACKOFF_MS. */
   private readonly backingOff = new Set<string>()
   /**
-   * The settings of this node's last attempt for each name. New settings end a wait only
-   * once, so that nodes whose settings differ do not take turns without end.
+   * Maps each name to the settings hash of this node's last attempt. Changed settings skip the
+   * backoff only once, so that nodes with different settings do not retry in turns forever.
    */
   private readonly tried = new BoundedMap<string, string>(NAMES_MAX)
   private readonly repeats = new RepeatFilter(REPEAT_MS, 1_000)
@@ -99,8 +105,8 @@ export class CertificateManager {
   }
 
   private async tick(): Promise<void> {
-    // A node announces its proxy address once its ports are open. Before, it cannot answer a
-    // challenge.
+    // A node announces its proxy address once its ports are open. Until then it cannot answer
+    // challenges.
     if (this.node.table.localNode.proxyAddress === '') return undefined
     if (this.running.size > 0) await this.lease.hold()
     if (performance.now() < this.nextPlanMs) return undefined
@@ -113,14 +119,14 @@ export class CertificateManager {
   }
 
   /**
-   * Whether this node knows enough to run the job. A node that lacks the cluster's records, or
-   * hears no other node, might order certificates that exist already. It still renews a certificate
-   * in the last sixth of its lifetime, because the other nodes may never return.
+   * Whether it is safe for this node to run the job. A node that is not synced or is isolated might
+   * order certificates that already exist. It still renews a certificate in the last sixth of its
+   * lifetime, because the other nodes may never come back.
    */
   private isSafe({ planned: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
     if (isRenewal && certificate && latestRenewalMs(certificate) <= Date.now()) return true
-    this.warn('orders of certificates wait for the other nodes', {})
+    this.warn('certificate orders are paused until the other nodes are reachable and synced', {})
     return false
   }
 
@@ -139,15 +145,15 @@ export class CertificateManager {
     }
     return [...plan.names.values()].flatMap((planned) => {
       const { name, deferral } = planned
-      // A name must be in two plans in a row. Gossip may announce an endpoint a moment before it
-      // announces that the endpoint uses TLS passthrough, and so needs no certificate.
+      // A name must appear in two consecutive plans. Gossip may announce an endpoint shortly before
+      // announcing that it uses TLS passthrough and needs no certificate.
       if (before?.names.has(name) !== true || deferral !== undefined) return []
       const lane = laneOf(planned, nowMs, hasNewSettings(planned))
       return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
     })
   }
 
-  /** Starts a job unless its lane is full. A job that is skipped is due again in the next plan. */
+  /** Starts a job unless its lane is full. A skipped job is picked up again by the next plan. */
   private begin({ planned, lane }: Job, signal: AbortSignal): void {
     const { name } = planned
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
@@ -163,7 +169,7 @@ export class CertificateManager {
     )
       .catch((error: unknown) => {
         if (signal.aborted) return
-        this.warn('state of a certificate not saved', { name, reason: describeError(error) })
+        this.warn('certificate order state not saved', { name, reason: describeError(error) })
         this.backingOff.add(name)
         SYSTEM_TIMERS.after(BACKOFF_MS, () => this.backingOff.delete(name))
       })
@@ -171,9 +177,9 @@ export class CertificateManager {
   }
 
   /**
-   * Whether the newest node with `tls.acme` started after this one and has another directory. This
-   * node then leaves the orders to it. Otherwise, during a rolling change of the authority, old and
-   * new nodes would replace each other's certificates without end.
+   * Whether the newest node with `tls.acme` started after this one and uses a different directory.
+   * If so, this node leaves ordering to that node. Otherwise, during a rolling change of CA, old
+   * and new nodes would keep replacing each other's certificates.
    */
   private async isSuperseded(): Promise<boolean> {
     const { calls, config } = this.node
@@ -191,7 +197,7 @@ export class CertificateManager {
     return false
   }
 
-  /** Warns of the names that need a certificate, but get no order now. */
+  /** Logs warnings for names that need a certificate but cannot be ordered now. */
   private logUnordered({ names, unserved }: OrderPlan): void {
     const [host] = unserved
     if (host !== undefined) {
@@ -210,7 +216,7 @@ export class CertificateManager {
   }
 }
 
-/** The lane of the job that is due for a name; undefined if none is. */
+/** Returns the lane of the job that is due for a name, or undefined if none is due. */
 function laneOf(planned: PlannedName, nowMs: number, hasNewSettings: boolean): Lane | undefined {
   const { isRenewal, source, progress } = planned
   if (hasNewSettings || dueMs(planned) <= nowMs)
@@ -219,7 +225,7 @@ function laneOf(planned: PlannedName, nowMs: number, hasNewSettings: boolean): L
   return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
 }
 
-/** A hash of the settings on which orders depend, without the node's own addresses. */
+/** Hashes the settings that affect orders, excluding node-specific addresses. */
 function settingsHash({ acme, proxy }: ServerConfig): string {
   const dns = { ...acme.dns, bindAddr: acme.dns.bindAddr?.port }
   const secrets = [acme.externalAccount.hmacKey.reveal(), dns.rfc2136.keySecret.reveal()]

@@ -16,7 +16,7 @@ test.each([
   [{ progress: { failedValidations: 3 } }, []],
   [{ progress: { failedValidations: 4 } }, ['4 validations of a.test have failed']],
   [{ progress: { isLimited: true, retryMs: NOW_MS - 1 } }, []],
-])('limitsNear: an order is warned of the limit that it would use up (%#)', (status, texts) => {
+])('getRateLimitWarnings: warns about each rate limit that an order would exhaust (%#)', (status, texts) => {
   expect([...limitsNear({ name: 'a.test', ...status }, NOW_MS)]).toEqual(
     texts.map((text) => expect.stringContaining(text)),
   )

@@ -18,10 +18,12 @@ import type { NameOrders } from './name-orders.ts'
 import type { OrderPlan, PlannedName } from './order-plan.ts'
 import { issuesOfWeek, waitsByItself } from './schedule.ts'
 
-/** The authority has this long for a request that an operator waits for. Commands wait 15 s. */
+/**
+ * The timeout for a CA request that an operator is waiting for. CLI commands time out after 15 s.
+ */
 const ANSWER_MS = 12_000
 
-/** Let's Encrypt's limits for one name: certificates in a week, failed validations in an hour. */
+/** Let's Encrypt's per-name rate limits: certificates per week, and failed validations per hour. */
 const CERTIFICATES_MAX = 5
 const FAILED_VALIDATIONS_MAX = 5
 
@@ -32,8 +34,8 @@ interface LeverParts extends Pick<NodeServices, 'config' | 'records'> {
 }
 
 /**
- * What operators can ask of the automatic certificates, at any node. An order is only noted in the
- * records, and the holder of the lease places it. Other requests go to the authority at once.
+ * The admin actions for automatic certificates, available on any node. A renewal is only written to
+ * the records, and the lease holder places the order. The other actions call the CA directly.
  */
 export class Levers {
   private readonly parts: LeverParts
@@ -82,7 +84,7 @@ export class Levers {
     const { records, orders, plan, logger } = this.parts
     const url = await asking(async (signal) => orders.authority.replaceAccount(signal))
     if (url instanceof ApiError) return url
-    logger.warn('acme account replaced', { url, reason: 'an operator asked for it' })
+    logger.warn('acme account replaced', { url, reason: 'requested by an operator' })
     await records.putAll(REQUEST, [...plan().names.values()].filter(waitsByItself).map(requestOf))
     return { account_url: url }
   }
@@ -99,17 +101,20 @@ function requestOf({ name, certificate }: PlannedName) {
   return [name, { value, expiresAtMs: Date.now() + DAY_MS }] as const
 }
 
-/** The limits that an order may hit now. Only the authority knows for sure. */
+/**
+ * Yields a warning for each CA rate limit that an order may hit now. These are estimates, since
+ * only the CA has the real counts.
+ */
 export function* limitsNear(planned: PlannedName, nowMs: number): Generator<string> {
   const { name, certificate, isRenewal, progress, deferral } = planned
   const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
   if (isLimited && retryMs > nowMs) {
-    yield `the authority has asked to wait until ${timeText(retryMs)}: ${error}`
+    yield `the CA has asked Piko to wait until ${timeText(retryMs)}: ${error}`
   }
   const issueCount = isRenewal ? issuesOfWeek(certificate, nowMs).length : 0
   if (issueCount >= CERTIFICATES_MAX - 1) {
     yield (
-      `${name} has got ${issueCount} certificates within 7 days; Let's Encrypt allows ` +
+      `${name} has been issued ${issueCount} certificates within 7 days; Let's Encrypt allows ` +
         `${CERTIFICATES_MAX}, and then one every 34 hours`
     )
   }

@@ -32,31 +32,31 @@ import { isWildcard, storedStatus, type WantedName } from './wanted-names.ts'
 type Services = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
 
 interface OrderTerms {
-  /** The types of challenge, in the order in which they are tried. */
+  /** The allowed challenge types, in the order in which they are tried. */
   readonly allowed: readonly ChallengeType[]
-  /** A hash of the settings that decide whether an order can succeed. */
+  /** A hash of the settings that affect whether an order can succeed. */
   readonly settings: string
 }
 
-/** The state of one name during one job. `signal` aborts when this node loses the lease. */
+/** The state of one host name during one job. `signal` aborts when this node loses the lease. */
 interface Attempt extends WantedName, NameStatus {
   progress: Progress
   readonly signal: AbortSignal
 }
 
 /**
- * Runs the jobs for single names: an order, or a request for renewal information. Each step is
- * saved in the records before the next one begins:
+ * Runs the per-name jobs: orders, and requests for renewal information (ARI). Each step is saved in
+ * the records before the next one starts:
  *
- *     place in the budget ─▶ URL and key of the order ─┬─▶ certificate ─▶ renewal information
- *                                                      └─▶ error, and the time of the next attempt
+ *     admitted to the budget ─▶ order URL and key ─┬─▶ certificate ─▶ renewal information
+ *                                                  └─▶ error and next retry time
  *
- * So any node can continue after a crash. If the order's URL was saved, the next node resumes that
- * order, and downloads the certificate if it was issued meanwhile. If not, it places a new order;
- * the lost one had not been finalized, so no certificate is issued twice.
+ * Any node can therefore take over after a crash. If the order URL was saved, the next node resumes
+ * that order, and downloads the certificate if it has been issued in the meantime. Otherwise it
+ * places a new order. The lost order was never finalized, so no certificate is issued twice.
  *
- * A failure of the authority or of a challenge is saved with the time of the next attempt, and does
- * not reject. The methods reject when the records cannot be read or written, or the signal aborts.
+ * CA and challenge failures are saved together with the next retry time, and do not reject. The
+ * methods reject only if the records cannot be read or written, or if the signal aborts.
  */
 export class NameOrders {
   readonly authority: Authority
@@ -70,7 +70,7 @@ export class NameOrders {
     this.logger = logger
     this.authority = new Authority(node, logger)
     this.dns = dnsSolver(node.config.acme.dns, (error) => {
-      logger.warn('record of a DNS challenge not removed', { reason: describeError(error) })
+      logger.warn('DNS challenge record not removed', { reason: describeError(error) })
     })
   }
 
@@ -95,7 +95,10 @@ export class NameOrders {
     return this.succeeded(attempt, issued)
   }
 
-  /** Asks the authority when to renew, and saves a random time in its window (RFC 9773 §4.2). */
+  /**
+   * Asks the CA for its suggested renewal window, and saves a random time within it (RFC 9773
+   * §4.2).
+   */
   async askRenewalInfo(wanted: WantedName, signal: AbortSignal): Promise<void> {
     const attempt = await this.read(wanted, signal)
     const { name, certificate, progress } = attempt
@@ -105,17 +108,17 @@ export class NameOrders {
       const client = await this.authority.client()
       change = afterAdvice(await client.renewalInfo(certificate.chain, signal), certificate)
     } catch (error) {
-      this.logger.debug('no advice on renewal', { name, reason: describeError(error) })
+      this.logger.debug('renewal information not available', { name, reason: describeError(error) })
       change = afterFailedAsk(progress, error, Date.now())
     }
     await this.save(attempt, change)
-    // If the account is dead, the next order replaces it.
+    // Ignore errors: if the account is unusable, the next order replaces it.
     await this.authority.learnUrl(signal).catch(() => {})
   }
 
   /**
-   * Reads the newest records of a name. The last writes of the lease's previous holder may not have
-   * reached this node yet. A compare-and-set fetches them, even if it writes nothing.
+   * Reads the latest records for a name. The previous lease holder's last writes may not have
+   * reached this node yet, so a no-op compare-and-set fetches them first.
    */
   private async read(wanted: WantedName, signal: AbortSignal): Promise<Attempt> {
     const { records, config } = this.node
@@ -176,8 +179,8 @@ export class NameOrders {
   }
 
   /**
-   * Saves the certificate, then the progress. The certificate is written even if the lease was lost
-   * meanwhile, since it is valid either way. `statusOf` copes with a crash between the writes.
+   * Saves the certificate, then the progress. The certificate is written even if the lease has been
+   * lost, since it is valid either way. `computeStatus` handles a crash between the two writes.
    */
   private async succeeded(attempt: Attempt, issued: IssuedCertificate): Promise<void> {
     const { name, tenantId, isRenewal, progress } = attempt
@@ -191,13 +194,12 @@ export class NameOrders {
     this.logger.info('certificate issued', { name, expires })
     const { preferredChain } = this.node.config.acme
     if (preferredChain !== '' && !rootsOf(chain).includes(preferredChain)) {
-      this.logger.warn('the authority does not offer acme.preferred_chain', { name })
+      this.logger.warn('the CA does not offer acme.preferred_chain', { name })
     }
     const id = eventId('certificate.issued', chain)
     const data = { expires, renewal: isRenewal }
     this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
-    // The authority counts a new name from its first certificate, so the budget's week restarts
-    // now.
+    // The CA counts a new name from its first certificate, so its week in the budget restarts now.
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
     await this.save(
       { ...attempt, progress: progressAfterIssue(progress, certificate) },
@@ -205,7 +207,7 @@ export class NameOrders {
     )
   }
 
-  /** Saves the error, the time of the next attempt, and what becomes of the order. */
+  /** Saves the error, the next retry time, and whether the order is kept or abandoned. */
   private async failed(attempt: Attempt, error: unknown, nextType: ChallengeType): Promise<void> {
     const { name, tenantId, certificate } = attempt
     const change = afterFailure(attempt, { error, nextType, nowMs: Date.now() })
@@ -219,8 +221,9 @@ export class NameOrders {
   }
 
   /**
-   * Writes the progress, unless the lease is lost. The record lasts as long as the certificate, the
-   * name's week in the budget, and a day beyond the next attempt, whichever ends last.
+   * Writes the progress record, unless the lease has been lost. The record expires at the latest
+   * of: the certificate's expiry, the end of the name's week in the budget, and one day after the
+   * next retry.
    */
   private async save(attempt: Attempt, change: Partial<Progress>): Promise<void> {
     attempt.signal.throwIfAborted()
@@ -232,7 +235,10 @@ export class NameOrders {
   }
 }
 
-/** The change after a request for renewal information. Without advice, the earlier one stays. */
+/**
+ * Returns the progress update after an ARI request. If the CA suggests no window, the previous one
+ * is kept.
+ */
 function afterAdvice(
   advice: RenewalInfo | undefined,
   { notBeforeMs, receivedMs = notBeforeMs }: StoredCertificate,

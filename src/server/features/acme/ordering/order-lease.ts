@@ -3,27 +3,27 @@ import type { RecordStore } from '../../../records/record-store.ts'
 
 const LEASE = 'acme'
 
-/** How long the lease lasts without a renewal. After a crash, orders pause for up to this long. */
+/** The lease TTL. After a crash, ordering pauses for up to this long. */
 export const LEASE_MS = 10_000
-/** How often `hold` asks the records. Calls in between return the last result. */
+/** The minimum interval between lease requests. `hold` returns the last result in between. */
 const RENEW_MS = 2_000
-/** The holder gives up this long before the lease expires, in case its timer fires late. */
+/** The holder steps down this long before the lease expires, in case its timer fires late. */
 const MARGIN_MS = 1_000
 
 /**
- * The right to order certificates for the cluster. A node holds it only while it has work, so an
- * idle cluster writes nothing. The holder must keep calling `hold`, which renews the lease.
+ * The lease that lets one node order certificates for the cluster. A node holds it only while it
+ * has work, so an idle cluster writes nothing. The holder must keep calling `hold` to renew it.
  *
- * A term is the time for which this node holds the lease without a break, and it has one
- * AbortSignal. The signal aborts when the node releases the lease, finds that another node has it,
- * or has not renewed it in time. That deadline runs on the node's own clock from before its
- * request, so the signal aborts before the lease can pass on, even if the records' backend is
- * unreachable. The lease of a node that crashes expires by itself.
+ * A term is an uninterrupted period during which this node holds the lease. Each term has an
+ * AbortSignal, which aborts when the node releases the lease, finds that another node holds it, or
+ * fails to renew it in time. The renewal deadline is measured on the local clock from before the
+ * request was sent, so the signal aborts before another node can acquire the lease, even if the
+ * record backend is unreachable. A crashed node's lease simply expires.
  *
- * The lease is not a fence. A request that was already sent may take effect after the term, and so
- * may the work of a process that stalls for longer than MARGIN_MS. Without a database, each side of
- * a partition grants a lease of its own. A name may then be ordered twice, which counts against the
- * authority's rate limits, but either certificate is valid.
+ * The lease provides no fencing. A request that is already in flight may take effect after the term
+ * ends, as may the work of a process that stalls for longer than MARGIN_MS. Without a database,
+ * each side of a network partition grants its own lease. A name may then be ordered twice, which
+ * counts against the CA's rate limits, but both certificates are valid.
  */
 export class OrderLease {
   private readonly records: Pick<RecordStore, 'lease'>
@@ -43,9 +43,9 @@ export class OrderLease {
   }
 
   /**
-   * Takes or renews the lease, and resolves with the signal of the term; with undefined if this
-   * node does not have the lease. Rejects with a RecordError; a current term then lasts until its
-   * deadline.
+   * Acquires or renews the lease. Returns the current term's signal, or undefined if this node does
+   * not hold the lease. May reject with a RecordError, in which case the current term continues
+   * until its deadline.
    */
   async hold(): Promise<AbortSignal | undefined> {
     const { records, nodeId, timers } = this
@@ -62,7 +62,7 @@ export class OrderLease {
     return this.term.ending.signal
   }
 
-  /** Ends the term and releases the lease. If the write fails, the lease expires by itself. */
+  /** Ends the term and releases the lease. If the write fails, the lease is left to expire. */
   async release(): Promise<void> {
     if (!this.isHeld) return
     this.end()

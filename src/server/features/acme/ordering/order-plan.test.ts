@@ -82,7 +82,7 @@ const SCENE = {
   tenants: [{ id: 'acme', domains: ['acme.test'] }],
 }
 
-test('OrderPlan: settings, claims and endpoints give the names that can be ordered', () => {
+test('OrderPlan: collects names from the configuration, claimed hosts and online endpoints', () => {
   expect(names(SCENE)).toEqual([
     '7.preview.test',
     'agents.test',
@@ -94,13 +94,13 @@ test('OrderPlan: settings, claims and endpoints give the names that can be order
   ])
 })
 
-test('OrderPlan: wildcards replace the names of endpoints, and files replace both', () => {
+test('OrderPlan: a wildcard covers endpoint names, and certificate files take precedence over both', () => {
   expect(names({ ...SCENE, allowsWildcards: true, files: ['*.shop.test', 'agents.test'] })).toEqual(
     ['*.acme.test', '*.piko.test', '*.preview.test', 'www.customer.test'],
   )
 })
 
-test('OrderPlan: a domain without a delegation keeps its certificates by name', () => {
+test('OrderPlan: a domain that is not delegated keeps getting per-name certificates', () => {
   const found = names({ ...SCENE, flags: ['--acme.dns.bind-addr=:53'] })
   expect(found.filter((name) => /piko|acme/.test(name))).toEqual(['*.piko.test', 'wiki.acme.test'])
   const flags = ['--acme.dns.bind-addr=:53', '--acme.dns.domains=ACME.test.,piko.test']
@@ -117,7 +117,7 @@ test.each([
   ['waits for a day', { failures: 1, retryMs: NOW_MS + DAY_MS }, undefined, ['shop.piko.test']],
   ['fails with 16 days left', { failures: 9 }, aged(74), []],
   ['fails with 15 days left', { failures: 9 }, aged(75), ['shop.piko.test']],
-])('OrderPlan: the single names below a wildcard that %s', (_, facts, certificate, single) => {
+])('OrderPlan: decides whether to fall back to per-name certificates when the wildcard %s', (_, facts, certificate, single) => {
   const certificates = certificate && { '*.piko.test': certificate }
   const replacesMs = certificate?.notAfterMs ?? 0
   const progresses = { '*.piko.test': progress({ ...facts, replacesMs }) }
@@ -125,7 +125,7 @@ test.each([
   expect(names(scene)).toEqual(['*.piko.test', ...single])
 })
 
-test('OrderPlan: names that cannot be ordered are shown, and alarm only if they had one', () => {
+test('OrderPlan: shows ineligible names, but alerts only on those that once had a certificate', () => {
   const scene = {
     yaml: "proxy: {hosts: [{host: '*.all.test', endpoint: a}]}",
     online: ['my_app', '-a', 'no.host'],
@@ -142,7 +142,7 @@ test('OrderPlan: names that cannot be ordered are shown, and alarm only if they 
   expect(Object.values(plan({ ...scene, allowsWildcards: true }))).not.toContain('ineligible')
 })
 
-test('OrderPlan: a TCP endpoint gets no new name, unless any node may have HTTP for it', () => {
+test('OrderPlan: orders no new certificate for a TCP endpoint unless some node may serve it over HTTP', () => {
   const online = ['ssh', 'mixed', 'issued', 'lapsed', 'tried']
   const marks = Object.fromEntries(online.map((id) => [tcpKey(id), 'true']))
   const scene = {
@@ -163,7 +163,7 @@ test('OrderPlan: a TCP endpoint gets no new name, unless any node may have HTTP 
   ])
 })
 
-test('OrderPlan: lists what clients need, also after its end, and nothing else', () => {
+test('OrderPlan: lists exactly the certificates that clients need, including expired ones', () => {
   const listed = planOf({
     online: ['fine', 'lapsed', 'new', 'stuck'],
     certificates: { 'fine.piko.test': lasting(90), 'gone.piko.test': lasting(1) },
@@ -181,14 +181,14 @@ test('OrderPlan: lists what clients need, also after its end, and nothing else',
   ])
 })
 
-test('OrderPlan: the host of logins is wanted without an endpoint', () => {
+test('OrderPlan: includes the login host even though it has no endpoint', () => {
   const login = ['--proxy.login.issuer=https://localhost', '--proxy.login.client-id=piko']
   const flags = [...login, `--cluster.secret=${'s'.repeat(32)}`]
   expect(names({ flags })).toEqual(['piko-login.piko.test'])
   expect(names({ flags, allowsWildcards: true })).toEqual(['*.piko.test'])
 })
 
-test('OrderPlan: settings go first in the budget, and neither they nor renewals wait', () => {
+test('OrderPlan: configured names use the budget first, and neither they nor renewals are deferred', () => {
   const scene = {
     yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
     online: ['a', 'b', 'old'],
@@ -205,7 +205,7 @@ test('OrderPlan: settings go first in the budget, and neither they nor renewals 
   expect(within(0)).toEqual({ ...sure, 'a.piko.test': 'deferred' })
 })
 
-test('OrderPlan: a tenant gets half of a domain that it shares', () => {
+test('OrderPlan: a tenant gets half of the budget of a shared domain', () => {
   const tenants = ['x', 'y'].map((id) => ({ id, domains: [`${id}.piko.test`] }))
   const online = ['x/a', 'x/b', 'x/c', 'y/a']
   expect(plan({ flags: ['--acme.weekly-budget=4'], tenants, online })).toMatchObject({
@@ -218,7 +218,7 @@ test('OrderPlan: a tenant gets half of a domain that it shares', () => {
 test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],
-])('OrderPlan: after %i failing claims the next name of that tenant is %s', (count, state) => {
+])("OrderPlan: with %i failing claimed hosts, the tenant's next name is %s", (count, state) => {
   const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
   const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
   const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
@@ -226,7 +226,7 @@ test.each([
   expect(plan({ keys, progresses })).toMatchObject({ 'next.test': state, 'other.test': 'pending' })
 })
 
-test('registeredDomain: knows the usual suffixes of two labels', () => {
+test('registeredDomain: recognizes common two-label public suffixes', () => {
   const found = ['a.b.example.com', '*.piko.example.co.uk', 'a.co.com'].map(registeredDomain)
   expect(found).toEqual(['example.com', 'example.co.uk', 'co.com'])
 })
@@ -245,13 +245,13 @@ test.each([
     { replacesMs: 0, orderUrl: 'https://localhost/1' },
     60,
   ],
-])('dueMs: a certificate is renewed %s', (_, facts, days) => {
+])('getOrderDueMs: a certificate is renewed %s', (_, facts, days) => {
   const certificate = lasting(90)
   const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
   expect(dueMs(statusOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
-test('dueMs: a certificate of less than 10 days is renewed after half of them', () => {
+test('getOrderDueMs: a certificate valid for less than 10 days is renewed at half its lifetime', () => {
   expect(dueMs(statusOf(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
 })
 
@@ -267,6 +267,6 @@ test.each([
   [['--acme.dns.bind-addr=:53'], 'needs acme.dns.domains'],
   [[...FLAGS, '--acme.external-account.key-id=a'], 'missing hmac key'],
   [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'not one mail address'],
-])('acme: the settings %j are refused', (argv, text) => {
+])('acme: rejects the settings %j', (argv, text) => {
   expect(() => load(argv)).toThrow(text)
 })

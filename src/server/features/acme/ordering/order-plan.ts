@@ -13,25 +13,27 @@ import {
 } from './wanted-names.ts'
 import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
 
-/** A first order may fail this often unnoticed: each type of challenge gets its turn. */
+/**
+ * How many failures of a name's first order go unreported, so that every challenge type gets tried.
+ */
 const FIRST_FAILURES_MAX = 2
 
-const REMEDY = 'mend the cause, which piko status certificates shows for each name'
+const REMEDY = 'fix the cause, which piko status certificates shows for each name'
 
 export interface PlannedName extends PortName, NameStatus {
-  /** Set if the name is new and the budget has no place for it now. */
+  /** Set if the name is new and the weekly budget has no room for it yet. */
   readonly deferral?: Deferral | undefined
 }
 
 /**
- * A snapshot of all names that need a certificate, each with its status and, for a new name, the
- * decision of the weekly budget. It follows from the settings, the endpoints and the records, and
- * writes nothing. A name takes its place in the budget for good only when its job saves progress.
+ * A snapshot of all names that need a certificate, each with its status and, for new names, the
+ * weekly budget's decision. It is derived from the configuration, the endpoints and the records,
+ * and writes nothing. A name is only charged to the budget once its job saves progress.
  */
 export class OrderPlan {
-  /** The names of the settings come first. */
+  /** Names from the configuration come first. */
   readonly names = new Map<string, PlannedName>()
-  /** The wildcard hosts that cannot be ordered. */
+  /** The wildcard hosts for which no certificate can be ordered. */
   readonly unserved: readonly string[]
   private readonly ineligible: WantedNames['ineligible']
   private readonly sources: NameSources
@@ -52,7 +54,7 @@ export class OrderPlan {
     for (const one of fresh) this.names.set(one.name, { ...one, deferral: budget.admit(one) })
   }
 
-  /** The list for the API: the wanted names, and certificates that nothing needs any more. */
+  /** Builds the admin API's list: the wanted names, plus certificates that are no longer needed. */
   documents(): CertificateDocument[] {
     const left = this.sources.records
       .list(CERTIFICATE)
@@ -85,8 +87,9 @@ export class OrderPlan {
   }
 
   /**
-   * The names that clients need, for the node's list of certificates. One that cannot be ordered is
-   * among them only if it had a certificate: a listener's choice of a name alarms no operator.
+   * Returns the names that clients need, for the node's certificate list. An ineligible name is
+   * included only if it once had a certificate, so that a listener cannot trigger an alert just by
+   * its choice of name.
    */
   listed(): ListedCertificate[] {
     const planned = Array.from(this.names.values(), (one) => {
@@ -117,7 +120,7 @@ export class OrderPlan {
   }
 }
 
-/** The budget with the names that have taken their place for good. */
+/** Builds the weekly budget from the names that are already charged to it in the records. */
 export function recordedBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   const { config, records, tenants } = sources
   const all = records.list(PROGRESS)
@@ -133,7 +136,7 @@ export function recordedBudget(sources: NameSources, nowMs: number): WeeklyBudge
   return budget
 }
 
-/** Returns a function that tells whether several tenants have names below a registered domain. */
+/** Returns a predicate for whether several tenants have names under a registered domain. */
 function sharedDomains(
   tenants: ReturnType<NameSources['tenants']['all']>,
   publicUrl: string,
@@ -154,7 +157,10 @@ function stateOf({ isRenewal, progress, deferral, revokedMs }: PlannedName): Cer
   return isRenewal && revokedMs === undefined ? 'valid' : 'pending'
 }
 
-/** The record of a certificate expires with it. The progress of its renewal still has the time. */
+/**
+ * Returns the certificate's validity period. A certificate record expires with the certificate, but
+ * the renewal's progress record still has the expiry time.
+ */
 function validityOf({ certificate, progress }: NameStatus): Validity | undefined {
   if (certificate) return { startsMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }
   return progress && progress.replacesMs > 0 ? { expiresMs: progress.replacesMs } : undefined

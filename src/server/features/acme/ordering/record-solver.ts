@@ -7,22 +7,24 @@ import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts
 import { CHALLENGE, challengeKey } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 
-/** When the record of a challenge expires if nobody cleans it up. Validation takes less time. */
+/** The TTL of a challenge record that is never cleaned up. Longer than any validation. */
 const KEPT_MS = 600_000
-/** How long to wait for all nodes. It includes the time that gossip needs to give up a dead one. */
+/**
+ * How long to wait for all nodes to confirm. Includes the time gossip needs to detect a dead node.
+ */
 const CONFIRM_TIMEOUT_MS = 20_000
 const CHECK_MS = 200
 
 type Services = Pick<NodeServices, 'records' | 'calls' | 'table'>
 
 /**
- * Publishes the responses to challenges as shared records, for the ports and the name server. The
- * authority's request may reach any process of any node, so all must have the response before it is
- * asked to validate.
+ * Publishes challenge responses as replicated records, which the ports and the name server then
+ * serve. The CA's validation request may reach any process on any node, so all of them must have
+ * the response before validation is requested.
  *
- * A node confirms that it holds the record, and not that it has a port for the challenge. So a node
- * without a name server, such as one of 0.3.0, holds up no order: it gives resolvers no answer, and
- * so no wrong one.
+ * A node only confirms that it has the record, not that it has a port for that challenge type. A
+ * node without a name server (such as a 0.3.0 node) therefore does not block an order. That is
+ * safe: it never answers resolvers, so it cannot give them a wrong answer.
  */
 export class RecordSolver implements ChallengeSolver {
   readonly type: ChallengeType
@@ -45,7 +47,10 @@ export class RecordSolver implements ChallengeSolver {
     }
   }
 
-  /** Lets the record expire now. A deletion would be kept by all nodes for 30 days. */
+  /**
+   * Expires the record instead of deleting it, since a delete would leave a tombstone on every node
+   * for 30 days.
+   */
   async cleanUp(challenge: Challenge): Promise<void> {
     await this.write(challenge, Date.now())
   }
@@ -55,15 +60,15 @@ export class RecordSolver implements ChallengeSolver {
     await this.node.records.put(CHALLENGE, this.keyOf(challenge), { name, keyAuthorization }, endMs)
   }
 
-  /** One message for each reachable node that has not confirmed the record. */
+  /** Returns an error message for each reachable node that has not confirmed the record. */
   private async unconfirmed(challenge: Challenge): Promise<string[]> {
     const { calls, table } = this.node
     const body = { key: this.keyOf(challenge), keyAuthorization: challenge.keyAuthorization }
     const problems = reachableIds(table).map(async (id) => {
       try {
-        return (await calls.call(id, HAS_CHALLENGE, body)) ? [] : [`the node ${id} has not got it`]
+        return (await calls.call(id, HAS_CHALLENGE, body)) ? [] : [`the node ${id} has not received the challenge`]
       } catch (error) {
-        return [`the node ${id} has not confirmed it: ${describeError(error)}`]
+        return [`the node ${id} has not confirmed the challenge: ${describeError(error)}`]
       }
     })
     return (await Promise.all(problems)).flat()

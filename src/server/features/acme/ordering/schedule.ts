@@ -1,4 +1,4 @@
-// When a name is ordered next. No clock and no I/O: all times are milliseconds since 1970.
+// Computes when a name's next order is due. No clock and no I/O; all times are Unix time in ms.
 
 import { growingMs } from '../../../../std/backoff.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
@@ -8,14 +8,18 @@ const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 export const WEEK_MS = 168 * HOUR_MS
 
-/** The delays after failures: 5 s, 15 s, 45 s, … So 7 attempts in the first hour, then hourly. */
+/**
+ * Exponential backoff after failures: 5 s, 15 s, 45 s, … That is 7 attempts in the first hour, then
+ * one per hour.
+ */
 const RETRY = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
 
 /**
- * The delays after failed validations; a day follows all further ones. Let's Encrypt allows a name
- * 5 in an hour and forgives one every 12 minutes. It pauses a name after 1,152 in a row, and
- * forgives one a day. The first delays are short, so that each type of challenge soon has its turn,
- * and at all times they leave one validation for an operator who asks for an attempt.
+ * The backoff schedule after failed validations; any further ones wait a day. Let's Encrypt allows
+ * 5 failures per name per hour, refilling one every 12 minutes. It pauses a name after 1,152
+ * consecutive failures, refilling one per day. The first delays are short so that every challenge
+ * type is tried soon, and the schedule always leaves one validation spare for an operator's manual
+ * retry.
  */
 const VALIDATION_DELAYS_MS = [
   5_000,
@@ -25,36 +29,39 @@ const VALIDATION_DELAYS_MS = [
 ]
 
 /**
- * No certificate is renewed before it has this age, or a third of the time that it had left when it
- * arrived, unless the authority's window ends before that.
+ * The minimum certificate age before renewal, capped at a third of the validity that remained when
+ * it was received. An earlier renewal window from the CA overrides it.
  */
 const AGE_MIN_MS = 6 * HOUR_MS
 
 /**
- * The least age in that case, by the number of such renewals in a row; then AGE_MIN_MS. A revoked
- * certificate is replaced at once, but an authority that always says "now" causes no loop.
+ * The minimum age when the CA asks for an early renewal, indexed by the number of consecutive early
+ * renewals; after that, AGE_MIN_MS applies. A revoked certificate is thus replaced immediately, but
+ * a CA that always says "now" cannot cause a renewal loop.
  */
 const URGENT_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 
-/** Let's Encrypt wants a certificate with a shorter lifetime renewed after half of it. */
+/** Let's Encrypt recommends renewing certificates with a shorter lifetime at the halfway point. */
 const SHORT_LIFETIME_MS = 10 * DAY_MS
 
-/** More than the five certificates that Let's Encrypt gives a name in a week. */
+/**
+ * How many issuance times to remember. More than Let's Encrypt's limit of five per name per week.
+ */
 const ISSUES_KEPT = 10
 
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
-/** What the records say about a name, from the view of the configured authority. */
+/** A name's status according to the records, relative to the currently configured CA. */
 export interface NameStatus<Certificate extends Validity = StoredCertificate> {
-  /** The certificate in use. Another authority may have issued it. */
+  /** The certificate in use. It may have been issued by a different CA. */
   readonly certificate: Certificate | undefined
-  /** Whether the configured authority has issued it, so that the next order is a renewal. */
+  /** Whether the configured CA issued the certificate, which makes the next order a renewal. */
   readonly isRenewal: boolean
-  /** Undefined until a job has saved progress with the configured authority. */
+  /** Undefined until a job has saved progress for the configured CA. */
   readonly progress: Progress | undefined
-  /** An operator's request for a new order that has not begun yet. */
+  /** The ID of an operator's request for a new order, if that order has not started yet. */
   readonly requestId?: string | undefined
-  /** When an operator has revoked the certificate in use. */
+  /** When an operator revoked the certificate in use. */
   readonly revokedMs?: number | undefined
 }
 
@@ -65,7 +72,7 @@ export function statusOf<Certificate extends Validity>(
 ): NameStatus<Certificate> {
   const isRenewal = certificate?.directory === directory
   if (saved?.directory !== directory) return { certificate, isRenewal, progress: undefined }
-  // If a node dies after it has written the certificate, the saved progress still describes the
+  // If a node crashes right after writing the certificate, the saved progress still describes the
   // order that produced it. That order must not be resumed.
   const isDone = isRenewal && saved.replacesMs !== certificate.notAfterMs
   return {
@@ -75,7 +82,7 @@ export function statusOf<Certificate extends Validity>(
   }
 }
 
-/** The progress of a name that has just got `certificate`. */
+/** Returns the reset progress for a name that has just been issued a certificate. */
 export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity): Progress {
   const { directory, admittedMs, tenantId, challenge, urgentMs, urgentRenewals = 0 } = progress
   return {
@@ -90,8 +97,9 @@ export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity)
 }
 
 /**
- * When the next order is due; 0 for at once. A renewal is due when the authority has advised it, or
- * else after two thirds of the lifetime, within `earliestRenewalMs` and `latestRenewalMs`.
+ * Returns when the next order is due, or 0 for immediately. A renewal is due at the time suggested
+ * by the CA, or else after two thirds of the lifetime, clamped between `earliestRenewalMs` and
+ * `latestRenewalMs`.
  */
 export function dueMs(status: NameStatus<Validity>): number {
   const { certificate, isRenewal, progress, requestId, revokedMs } = status
@@ -115,32 +123,35 @@ function earliestRenewalMs(certificate: Validity, progress: Progress | undefined
   return Math.min(usualMs, Math.max(urgentMs, soonestMs))
 }
 
-/** When the certificate and those before it arrived, as far as that is within the last 7 days. */
+/** Returns when the certificate and its predecessors were received, limited to the last 7 days. */
 export function issuesOfWeek(certificate: StoredCertificate | undefined, nowMs: number): number[] {
   const times = [certificate?.receivedMs, ...(certificate?.earlierMs ?? [])]
   const recent = times.filter((ms): ms is number => typeof ms === 'number' && ms > nowMs - WEEK_MS)
   return recent.slice(0, ISSUES_KEPT)
 }
 
-/** Whether the name waits after a failure, and not because the authority has asked for it. */
+/** Whether the name is in Piko's own failure backoff, as opposed to waiting out a CA rate limit. */
 export function waitsByItself({ progress }: NameStatus<Validity>): boolean {
   return progress !== undefined && progress.failures > 0 && progress.isLimited !== true
 }
 
-/** Whether the name waits after an attempt with other settings, which may be why it failed. */
+/**
+ * Whether the name is backing off after an attempt with different settings, which may have caused
+ * the failure.
+ */
 export function hasFailedOtherwise(status: NameStatus<Validity>, settings: string): boolean {
   return waitsByItself(status) && status.progress?.settings !== settings
 }
 
-/** The latest time to begin a renewal. It leaves a sixth of the lifetime for failed attempts. */
+/** Returns the latest time to start a renewal, leaving a sixth of the lifetime for retries. */
 export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - (notAfterMs - notBeforeMs) / 6
 }
 
 /**
- * The delay after a failure that `progress` does not count yet. A renewal waits at most a twentieth
- * of the certificate's lifetime (but 1 s or more), so that a short-lived certificate gets several
- * attempts, and at most a quarter of the time until its expiry, or since (but an hour or more).
+ * Returns the backoff after a failure that `progress` does not count yet. For a renewal it has two
+ * caps: a twentieth of the certificate's lifetime (at least 1 s), so that a short-lived certificate
+ * gets several attempts, and a quarter of the time until or since its expiry (at least 1 h).
  */
 export function retryDelayMs(
   { certificate, isRenewal, progress }: NameStatus<Validity>,
@@ -150,7 +161,7 @@ export function retryDelayMs(
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
     : growingMs(progress?.failures ?? 0, RETRY)
   const renewed = isRenewal ? certificate : undefined
-  // The record of a certificate ends with it, and the progress remembers when.
+  // A certificate record expires with the certificate, but the progress keeps the expiry time.
   const expiryMs = renewed?.notAfterMs ?? (progress?.replacesMs || Infinity)
   const lifetimeMs = renewed ? renewed.notAfterMs - renewed.notBeforeMs : Infinity
   const nearExpiryMs = Math.max(HOUR_MS, Math.abs(expiryMs - nowMs) / 4)

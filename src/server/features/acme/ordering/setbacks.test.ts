@@ -38,7 +38,7 @@ test.each([
   [['undecided'], undefined],
   [['validation', 'network', 'solver'], undefined],
   [['validation'], lasting(160 * HOUR_MS)],
-])("afterFailure: years of %j stay within Let's Encrypt's limits (%#)", (codes, certificate) => {
+])("toFailureUpdate: years of %j failures stay within Let's Encrypt's rate limits (%#)", (codes, certificate) => {
   const untilMs = certificate?.notAfterMs ?? 4 * 365 * DAY_MS
   const timesMs = attempts(
     codes.map((code) => failure(code)),
@@ -51,11 +51,11 @@ test.each([
   expect(leastTokens(timesMs, 1_152, DAY_MS)).toBeGreaterThan(1_100)
 })
 
-test('afterFailure: an authority that is down gets 30 attempts on the first day', () => {
+test('toFailureUpdate: makes 30 attempts on the first day of a CA outage', () => {
   expect(attempts([failure('network')], { untilMs: DAY_MS })).toHaveLength(30)
 })
 
-test('afterFailure: a renewal is tried more often near the end, and for a short lifetime', () => {
+test('toFailureUpdate: retries a renewal more often near expiry and for short-lived certificates', () => {
   const certificate = lasting(90 * DAY_MS)
   const all = attempts([failure('validation')], {
     fromMs: 60 * DAY_MS,
@@ -72,7 +72,7 @@ test.each([
   [{ status: 403, type: 'rateLimited', retryAfterMs: 99 * DAY_MS }, 7 * DAY_MS, true],
   [{ status: 429 }, 5_000, undefined],
   [{ status: 503, retryAfterMs: DAY_MS }, HOUR_MS, undefined],
-])('afterFailure: the refusal %j gives a wait of %i ms', (facts, retryMs, isLimited) => {
+])('toFailureUpdate: the CA error %j causes a backoff of %i ms', (facts, retryMs, isLimited) => {
   const [after] = attempts([failure('refused', facts)], { untilMs: 1, begun: { isLimited: true } })
   expect([after.retryMs, after.isLimited]).toEqual([retryMs, isLimited])
 })
@@ -80,20 +80,20 @@ test.each([
 test.each([
   ['a day', undefined, DAY_MS],
   ['half of the time that the certificate has left', lasting(20 * HOUR_MS), 10 * HOUR_MS],
-])('afterFailure: an order that stays processing is kept for %s', (_, certificate, keptMs) => {
+])('toFailureUpdate: an order stuck in processing is kept for %s', (_, certificate, keptMs) => {
   const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
   const all = attempts([failure('timeout')], { untilMs: 2 * DAY_MS, certificate, begun })
   const dropped = all.find(({ orderKey }) => orderKey === undefined)
   expect(dropped).toBe(all.find(({ nowMs }) => nowMs >= keptMs))
 })
 
-test('afterFailure: one failure after a long absence drops no order', () => {
+test('toFailureUpdate: a single failure after a long downtime does not drop the order', () => {
   const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
   const late = { fromMs: 3 * DAY_MS, untilMs: 3 * DAY_MS + 1, begun }
   expect(attempts([failure('network')], late)).toMatchObject([{ orderKey: 'k' }])
 })
 
-test('afterFailedAsk: temporary errors are tried again four times, and others in 6 hours', () => {
+test('toAriFailureUpdate: retries transient errors four times with backoff, and other errors after 6 hours', () => {
   let progress = FRESH
   const minutes = Array.from({ length: 6 }, () => {
     progress = { ...progress, ...afterFailedAsk(progress, failure('refused', { status: 503 }), 0) }
@@ -103,7 +103,7 @@ test('afterFailedAsk: temporary errors are tried again four times, and others in
   expect(afterFailedAsk(FRESH, failure('refused', { status: 404 }), 0).askMs).toBe(6 * HOUR_MS)
 })
 
-test('progressAfterIssue: it counts urgent renewals, until one is not', () => {
+test('progressAfterIssue: counts consecutive urgent renewals and resets after a normal one', () => {
   const after = (facts) => progressAfterIssue({ ...FRESH, ...facts }, lasting(1)).urgentRenewals
   expect([after({ urgentRenewals: 2, urgentMs: 1 }), after({ urgentRenewals: 2 })]).toEqual([
     3,
@@ -111,7 +111,7 @@ test('progressAfterIssue: it counts urgent renewals, until one is not', () => {
   ])
 })
 
-test('retryDelayMs: attempts stay frequent when the certificate has just expired', () => {
+test('retryDelayMs: keeps retrying frequently just after the certificate has expired', () => {
   const progress = { replacesMs: 1_000, failures: 40, failedValidations: 40 }
   const hoursAfter = (hours) =>
     retryDelayMs({ progress }, { isValidation: true, nowMs: 1_000 + hours * 3_600_000 }) / 3_600_000

@@ -1,4 +1,4 @@
-// What a failure changes in the progress of a name. No clock and no I/O.
+// Computes how a failure updates a name's order progress and backoff. No clock and no I/O.
 
 import { growingMs } from '../../../../std/backoff.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
@@ -10,20 +10,24 @@ import { retryDelayMs, WEEK_MS, type NameStatus } from './schedule.ts'
 const HOUR_MS = 3_600_000
 const ERROR_CHARACTERS_MAX = 1_000
 
-/** An order that has failed this often is resumed only if the authority says it is finalized. */
+/** After this many failures, an order is resumed only if the CA reports it as finalized. */
 export const ORDER_FAILURES_MAX = 3
-/** A finalized order may have a certificate, so it is kept this long however often it fails. */
+/**
+ * How long a finalized order is kept despite failures, since its certificate may have been issued.
+ */
 const FINALIZED_KEPT_MS = DAY_MS
 
-/** When to ask again if the authority gave no renewal information (RFC 9773 §4.3.3). */
+/**
+ * How long to wait before polling again if the CA gave no renewal information (RFC 9773 §4.3.3).
+ */
 export const ASK_AGAIN_MS = DAY_MS / 4
-/** After a temporary error the question is repeated sooner, this often. */
+/** The backoff and retry limit for transient ARI errors. */
 const ASK_RETRY = { minMs: 60_000, factor: 3, count: 4 } as const
 
 interface Consequence {
-  /** The authority counts it against a limit: a failed validation, or a certificate in vain. */
+  /** The failure counts against a CA rate limit: a failed validation or a wasted certificate. */
   readonly isValidation?: true
-  /** Another type of challenge may succeed. */
+  /** A different challenge type may succeed. */
   readonly blamesChallenge?: true
   /** Resuming the order would fail in the same way. */
   readonly blamesOrder?: true
@@ -41,7 +45,7 @@ const CONSEQUENCES = {
   certificate: { isValidation: true, blamesOrder: true },
 } as const satisfies Record<AcmeErrorCode, Consequence>
 
-/** The members of a progress without an order. */
+/** A progress update that clears all order fields. */
 export const NO_ORDER = {
   orderUrl: undefined,
   orderKey: undefined,
@@ -52,7 +56,9 @@ export const NO_ORDER = {
 
 type Failing = NameStatus & { readonly progress: Progress }
 
-/** The change after a failed attempt. `nextType` is the type of challenge after the present one. */
+/**
+ * Returns the progress update after a failed attempt. `nextType` is the next challenge type to try.
+ */
 export function afterFailure(
   status: Failing,
   { error, nextType, nowMs }: { error: unknown; nextType: string; nowMs: number },
@@ -62,7 +68,8 @@ export function afterFailure(
   const { isValidation = false, blamesChallenge, blamesOrder = false } = consequenceOf(problem)
   const { isRateLimit = false, retryAfterMs = 0 } = problem ?? {}
   const ownMs = retryDelayMs(status, { isValidation, nowMs })
-  // An outage may end before the time that its error page names. A rate limit does not.
+  // An outage may end sooner than its Retry-After says, so cap that at an hour. A rate limit will
+  // not.
   const askedMs = Math.min(retryAfterMs, isRateLimit ? WEEK_MS : HOUR_MS)
   return {
     ...orderAfterFailure(status, blamesOrder, nowMs),
@@ -77,16 +84,17 @@ export function afterFailure(
 
 function consequenceOf(problem: AcmeError | undefined): Consequence {
   if (problem === undefined) return {}
-  // Without an HTTP status, the authority has not refused a request, but made the order invalid.
+  // No HTTP status means that the CA did not reject a request, but marked the order as invalid.
   if (problem.code === 'refused' && problem.status === undefined) return CONSEQUENCES.validation
   return isPermanent(problem) ? { blamesOrder: true } : CONSEQUENCES[problem.code]
 }
 
 /**
- * Only the authority knows whether an order is finalized, since the response to that request may
- * have been lost. So a failing order is not dropped here, but marked: the next attempt reads its
- * state, and keeps it if it is finalized. Only an old order is dropped unread. Otherwise one that
- * stays `processing`, or cannot be read or downloaded, would block its name for ever.
+ * Decides whether to keep a failing order. Only the CA knows whether an order is finalized, because
+ * the response to the finalize request may have been lost. So the order is marked rather than
+ * dropped: the next attempt fetches its status and keeps it if it is finalized. Only an old order
+ * is dropped without that check. Otherwise an order that is stuck in `processing`, or cannot be
+ * fetched or downloaded, would block its name forever.
  */
 function orderAfterFailure(
   { progress, certificate, isRenewal }: Failing,
@@ -96,13 +104,13 @@ function orderAfterFailure(
   const { orderUrl, orderedMs = nowMs, orderFailures: before = 0 } = progress
   if (orderUrl === undefined) return NO_ORDER
   const orderFailures = Math.max(before + 1, isAtFault ? ORDER_FAILURES_MAX : 0)
-  // A renewal leaves half of the certificate's remaining time to further orders.
+  // For a renewal, leave half of the certificate's remaining validity for further orders.
   const leftMs = certificate && isRenewal ? certificate.notAfterMs - orderedMs : Infinity
   const isOld = nowMs - orderedMs >= Math.min(FINALIZED_KEPT_MS, leftMs / 2)
   return isOld && before >= ORDER_FAILURES_MAX ? NO_ORDER : { orderedMs, orderFailures }
 }
 
-/** The change after a failed request for renewal information (RFC 9773 §4.3.3). */
+/** Returns the progress update after a failed ARI request (RFC 9773 §4.3.3). */
 export function afterFailedAsk(
   { askFailures = 0 }: Progress,
   error: unknown,

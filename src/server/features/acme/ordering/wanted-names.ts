@@ -15,11 +15,14 @@ import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, certificateKey } from '../r
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
 
-/** Letters, digits and inner hyphens (RFC 1123 §2.1): authorities refuse `_`. */
+/** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
 const NAME_CHARACTERS_MAX = 253
 
-/** A wildcard keeps failing after this many attempts, or if its next one is further away. */
+/**
+ * A wildcard counts as persistently failing after this many failures, or if its next retry is more
+ * than `waitMs` away.
+ */
 const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
 
 const NEEDS_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
@@ -31,11 +34,11 @@ const NO_DNS_NAME =
 export interface WantedName {
   readonly name: string
   readonly source: 'settings' | 'endpoint'
-  /** The tenant of the endpoint; '' outside of tenants. */
+  /** The endpoint's tenant, or '' if it has none. */
   readonly tenantId: string
 }
 
-/** A wanted name, with the first port that needs it. */
+/** A wanted name, together with the first port that needs it. */
 export interface PortName extends WantedName {
   readonly port: Port
 }
@@ -48,9 +51,9 @@ export interface NameSources {
   >
   readonly records: Pick<RecordStore, 'get' | 'list'>
   readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
-  /** The names in the certificate files of a port. */
+  /** Returns the names covered by a port's certificate files. */
   readonly namesInFiles: (port: Port) => ReadonlySet<string>
-  /** Whether dns-01 can be used for a wildcard. No other challenge can validate one. */
+  /** Whether dns-01 is available for a wildcard. No other challenge type can validate wildcards. */
   readonly allowsWildcard: (name: string) => boolean
 }
 
@@ -63,8 +66,9 @@ export function nameSources(node: NodeServices, config: ServerConfig): NameSourc
 }
 
 /**
- * The types of challenge for a name, in the order in which a node tries them. With its own name
- * server dns-01 comes last, since the other types work before the delegation does.
+ * Returns the challenge types for a name, in the order in which they are tried. With the built-in
+ * name server, dns-01 comes last, because the other types work even before the delegation is set
+ * up.
  */
 export function challengesOf(config: ServerConfig, name: string): readonly ChallengeType[] {
   const { acme, proxy } = config
@@ -76,29 +80,32 @@ export function challengesOf(config: ServerConfig, name: string): readonly Chall
 }
 
 /**
- * The names that need a certificate now, those of the settings first. They follow from the settings
- * and from the listeners that nodes have admitted, and never from what a client sends.
+ * The names that currently need a certificate, configured names first. They are derived from the
+ * configuration and from accepted listeners, never from anything a client sends.
  */
 export class WantedNames {
   readonly names = new Map<string, PortName>()
-  /** The names that clients would ask for, but that cannot be ordered. */
+  /** Names that clients would request, but for which no certificate can be ordered. */
   readonly ineligible = new Map<string, PortName & { readonly reason: string }>()
   private readonly sources: NameSources
   private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
   /**
-   * The wanted wildcards that stand in for the names below them. Only those of the settings do: the
-   * order for one that a listener claims may never succeed.
+   * The wanted wildcards that make per-name certificates unnecessary. Only configured wildcards
+   * qualify, since the order for a wildcard claimed by a listener may never succeed.
    */
   private readonly covering = new Set<string>()
-  /** Whether a wildcard of the settings does not, so that endpoints may need names of their own. */
+  /**
+   * Whether some configured wildcard is not in `coveringWildcards`, so that endpoints may need
+   * per-name certificates.
+   */
   private readonly hasBareWildcard: boolean
   private readonly publicHost: string
-  /** The rules of `proxy.hosts` with `{1}`. */
+  /** The `proxy.hosts` rules whose endpoint contains `{1}`. */
   private readonly labelRules: readonly HostRule[]
-  /** The hosts of the other rules, by their endpoint. */
+  /** The hosts of the `proxy.hosts` rules without `{1}`, by endpoint. */
   private readonly ruledHosts = new Map<RouteKey, string[]>()
 
-  /** Has the names of the settings. `addOnline` adds the others. */
+  /** Collects the configured names. Call `addOnline` to add those of online endpoints. */
   constructor(sources: NameSources, nowMs: number) {
     const { config, tenants, namesInFiles, allowsWildcard } = sources
     this.sources = sources
@@ -110,7 +117,7 @@ export class WantedNames {
     this.publicHost = hostOf(config.proxy.publicUrl)
     this.labelRules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
     const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
-    // Wildcards first: the names that they cover need no certificate of their own.
+    // Add wildcards first, because the names they cover need no separate certificate.
     const wildcards = named.filter(({ name }) => isWildcard(name))
     for (const { port, name } of wildcards) if (allowsWildcard(name)) this.add(port, name)
     for (const name of this.names.keys()) {
@@ -122,12 +129,12 @@ export class WantedNames {
       const routeKey = tenants.routeKeyOf(tenant, endpoint)
       if (endpoint.includes(LABEL) || sources.table.tlsEndpoints.has(routeKey)) continue
       this.ruledHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
-      // No endpoint tells the single names below such a wildcard.
+      // The individual names under this wildcard cannot be derived from any endpoint ID.
       if (isWildcard(host)) this.add('proxy', host)
     }
   }
 
-  /** Adds the hosts that listeners claim, and the names of the endpoints that are online. */
+  /** Adds the hosts claimed by listeners and the names of online endpoints. */
   addOnline(): this {
     const { config, table } = this.sources
     if (!config.proxy.tls.acme) return this
@@ -146,7 +153,7 @@ export class WantedNames {
     return this
   }
 
-  /** Each host name that leads to the endpoint by its id. */
+  /** Returns the host names that route to an endpoint by its ID. */
   namesOfEndpoint(routeKey: RouteKey): string[] {
     const { tenants } = this.sources
     const { tenantId, endpointId } = splitRouteKey(routeKey)
@@ -163,7 +170,7 @@ export class WantedNames {
     ]
   }
 
-  /** The hosts for which `proxy.hosts` names the endpoint itself. */
+  /** Returns the hosts that `proxy.hosts` maps explicitly to the endpoint. */
   hostsInRules(routeKey: RouteKey): readonly string[] {
     return this.ruledHosts.get(routeKey) ?? []
   }
@@ -175,7 +182,7 @@ export class WantedNames {
     return this.covering.has(wildcard)
   }
 
-  /** Why a name cannot be ordered; undefined if it can. */
+  /** Returns why no certificate can be ordered for a name, or undefined if one can. */
   obstacleTo(name: string): string | undefined {
     if (isWildcard(name) && !this.sources.allowsWildcard(name)) return NEEDS_DNS
     const labels = name.replace(/^\*\./, '').split('.')
@@ -183,14 +190,17 @@ export class WantedNames {
     return isValid ? undefined : NO_DNS_NAME
   }
 
-  /** Whether the name has a certificate, or one has expired while its renewal failed. */
+  /** Whether the name has a certificate, or had one that expired while its renewal was failing. */
   wasIssued(name: string): boolean {
     const { records } = this.sources
     if (records.get(CERTIFICATE, name) !== undefined) return true
     return (records.get(PROGRESS, name)?.value.replacesMs ?? 0) > 0
   }
 
-  /** With whether any upstream may serve HTTP. Those at nodes before 0.4.0 all may. */
+  /**
+   * Maps each online endpoint to whether any of its upstreams may serve HTTP. Upstreams on nodes
+   * older than 0.4.0 are assumed to.
+   */
   private onlineEndpoints(): Map<RouteKey, boolean> {
     const { table } = this.sources
     const online = new Map<RouteKey, boolean>()
@@ -231,8 +241,8 @@ export function storedStatus(
 }
 
 /**
- * Whether the names below a wildcard need certificates of their own: its orders keep failing, and
- * it has no certificate, or one in the last sixth of its lifetime.
+ * Whether to fall back to per-name certificates under a wildcard: its orders keep failing, and its
+ * certificate is missing or in the last sixth of its lifetime.
  */
 function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
   if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
@@ -258,7 +268,7 @@ function namesOfSettings({ config, table, tenants }: NameSources): { port: Port;
   ]
 }
 
-/** The DNS label that a host rule with `{1}` maps to this endpoint; '' if there is none. */
+/** Returns the DNS label that a `{1}` host rule maps to this endpoint, or '' if there is none. */
 function labelOf({ endpoint }: HostRule, endpointId: string): string {
   const parts = endpoint.split(LABEL)
   const length = (endpointId.length - parts.join('').length) / (parts.length - 1)
@@ -275,7 +285,10 @@ export function isWildcard(name: string): boolean {
   return name.startsWith('*.')
 }
 
-/** Nobody expects a certificate for an IP address, one label, or `.localhost` (RFC 6761 §6.3). */
+/**
+ * Whether a name is expected to get a certificate. IP addresses, single labels and `.localhost`
+ * names (RFC 6761 §6.3) are not.
+ */
 export function isPublic(name: string): boolean {
   return name.replace(/^\*\./, '').includes('.') && !/\.(\d+|localhost)$|:/.test(name)
 }

@@ -2,44 +2,46 @@ import { NAMES_MAX, type Progress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
 
-/** Names of endpoints may fill 90 % of the records. The rest is for the names of the settings. */
+/** Endpoint names may use 90 % of the name limit. The rest is reserved for configured names. */
 const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
 
 /**
- * A tenant with this many failing new names gets no further ones. Each name has 7 attempts in its
- * first hour, so together they stay below Let's Encrypt's 300 orders in 3 hours for an account.
+ * A tenant with this many failing new names gets no further names. Each name makes 7 attempts in
+ * its first hour, so together they stay below Let's Encrypt's limit of 300 orders per account in 3
+ * hours.
  */
 export const FAILING_NAMES_MAX = 20
 
 const REMEDY = 'a wildcard certificate serves all endpoints: set acme.dns'
 
-/** Why the first order for a name has to wait. */
+/** Why a name's first order has to wait. */
 export interface Deferral {
   readonly reason: string
-  /** When a place in the budget becomes free, if that is known. */
+  /** When the budget will have room again, if known. */
   readonly untilMs?: number | undefined
 }
 
 interface WeeklyBudgetOptions {
-  /** How many new names each registered domain gets within a week. */
+  /** The number of new names allowed per registered domain per week. */
   readonly perDomain: number
-  /**
-   * Whether several tenants share the domain. Each of them then gets at most half of its budget.
-   */
+  /** Whether several tenants share the domain. If so, each gets at most half of its budget. */
   readonly isShared: (domain: string) => boolean
-  /** How many names have a PROGRESS record. */
+  /** The number of names that have a PROGRESS record. */
   readonly nameCount: number
   readonly nowMs: number
 }
 
 /**
- * Decides which new names of endpoints may be ordered, so that agents cannot use up the authority's
- * rate limits. Each plan fills a new budget from the PROGRESS records, so the count is the same on
- * every node and after a restart. Renewals do not need a place.
+ * Limits orders for new endpoint names, so that agents cannot exhaust the CA's rate limits. Each
+ * plan rebuilds the budget from the PROGRESS records, so the count is the same on every node and
+ * survives restarts. Renewals are exempt.
  */
 export class WeeklyBudget {
   private readonly options: WeeklyBudgetOptions
-  /** The names of the last 7 days, by domain and by domain and tenant, with the earliest time. */
+  /**
+   * The number of names admitted in the last 7 days and the earliest admission time, keyed both by
+   * domain and by domain plus tenant.
+   */
   private readonly spent = new Map<string, { count: number; firstMs: number }>()
   private readonly failing = new Map<string, number>()
   private nameCount: number
@@ -58,12 +60,15 @@ export class WeeklyBudget {
     }
   }
 
-  /** Counts a name of one of the tenant's endpoints whose first order keeps failing. */
+  /** Counts one of the tenant's endpoint names whose first order keeps failing. */
   countFailing(tenantId: string): void {
     this.failing.set(tenantId, (this.failing.get(tenantId) ?? 0) + 1)
   }
 
-  /** Gives the name a place, or says why there is none. Names of the settings always get one. */
+  /**
+   * Charges a name to the budget, or returns why it is deferred. Configured names are always
+   * admitted.
+   */
   admit({ name, source, tenantId }: WantedName): Deferral | undefined {
     const deferral = source === 'endpoint' ? this.deferralOf(name, tenantId) : undefined
     if (deferral !== undefined) return deferral
@@ -72,7 +77,7 @@ export class WeeklyBudget {
     return undefined
   }
 
-  /** Why a new name of an endpoint would get no place now. */
+  /** Returns why a new endpoint name would be deferred right now, without charging it. */
   deferralOf(name: string, tenantId: string): Deferral | undefined {
     const { perDomain, isShared } = this.options
     const domain = registeredDomain(name)
@@ -87,19 +92,20 @@ export class WeeklyBudget {
     }
     if ((this.failing.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
       const whose = tenantId === '' ? '' : ` of the tenant ${tenantId}`
-      return { reason: `the orders of ${FAILING_NAMES_MAX} other new names${whose} fail` }
+      return { reason: `the orders for ${FAILING_NAMES_MAX} other new names${whose} are failing` }
     }
     const share = tenantId !== '' && isShared(domain) ? Math.ceil(perDomain / 2) : Infinity
     return (
       usedUp(domain, perDomain, 'the weekly budget') ??
-      usedUp(`${domain} ${tenantId}`, share, `the weekly share of the tenant ${tenantId}`)
+      usedUp(`${domain} ${tenantId}`, share, `the weekly quota of the tenant ${tenantId}`)
     )
   }
 }
 
 /**
- * The domain by which authorities count certificates: `example.com`, `example.co.uk`. Piko has no
- * public suffix list, so the result may be too short. Unrelated domains then share one budget.
+ * Approximates the registered domain (eTLD+1) by which CAs count certificates: `example.com`,
+ * `example.co.uk`. Piko has no public suffix list, so the result may be too short, in which case
+ * unrelated domains share one budget.
  */
 export function registeredDomain(name: string): string {
   const labels = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2

@@ -8,16 +8,18 @@ import { accepted, exchange, httpsUrl, required, type AcmeResponse } from './acm
 
 export interface AcmeAccountOptions {
   readonly directory: URL | string
-  /** The TLS settings for connections to the authority, such as the roots to trust. */
+  /** TLS settings for connections to the CA, such as the trusted roots. */
   readonly tls?: ClientTls | undefined
-  /** PEM, from `newPrivateKey`. The key identifies the account, which the first order creates. */
+  /**
+   * A PEM key from `newPrivateKey`. It identifies the account, which is created on the first order.
+   */
   readonly accountKey: string
   readonly email?: string | undefined
-  /** External account binding (RFC 8555 §7.3.4). The key is base64url, as authorities give it. */
+  /** External account binding (RFC 8555 §7.3.4). The key is in base64url, as CAs provide it. */
   readonly binding?: { readonly keyId: string; readonly hmacKey: SecretText } | undefined
 }
 
-/** An authority may refuse any nonce (RFC 8555 §6.5), so a request is sent up to this often. */
+/** The maximum number of attempts per request, since a CA may reject any nonce (RFC 8555 §6.5). */
 const NONCE_ATTEMPTS_MAX = 10
 const NONCES_MAX = 16
 const DIRECTORY_AGE_MAX_MS = 3_600_000
@@ -34,16 +36,19 @@ const parseAccount = shaped({ status: 'text' })
 
 type Directory = NonNullable<ReturnType<typeof parseDirectory>>
 
-/** Sends the signed requests of one account (RFC 8555 §6.2), and registers it when it is new. */
+/**
+ * Sends signed requests for one ACME account (RFC 8555 §6.2), registering it first if necessary.
+ */
 export class AcmeAccount {
   readonly #key: KeyObject
   private readonly options: Omit<AcmeAccountOptions, 'accountKey'>
   private readonly jwk: JWK
-  /** Unused nonces from earlier responses, the newest last. */
+  /** Unused nonces from earlier responses, newest last. */
   private readonly nonces: string[] = []
-  private known: { readonly directory: Directory; readonly untilMs: number } | undefined
+  private cached: { readonly directory: Directory; readonly untilMs: number } | undefined
   /**
-   * The account's URL, which concurrent orders share, and the signal of the order that asked first.
+   * The registration shared by concurrent orders: the account URL, and the signal of the order that
+   * started it.
    */
   private registration: { readonly url: Promise<string>; readonly signal: AbortSignal } | undefined
 
@@ -54,16 +59,19 @@ export class AcmeAccount {
   }
 
   async directory(signal: AbortSignal): Promise<Directory> {
-    if (this.known !== undefined && performance.now() < this.known.untilMs) {
-      return this.known.directory
+    if (this.cached !== undefined && performance.now() < this.cached.untilMs) {
+      return this.cached.directory
     }
     const { json } = await this.get(String(this.options.directory), signal)
     const directory = required(parseDirectory(json), 'directory')
-    this.known = { directory, untilMs: performance.now() + DIRECTORY_AGE_MAX_MS }
+    this.cached = { directory, untilMs: performance.now() + DIRECTORY_AGE_MAX_MS }
     return directory
   }
 
-  /** The response to a challenge: its token and the thumbprint of the key (RFC 8555 §8.1). */
+  /**
+   * Returns the key authorization for a challenge: its token plus the account key's thumbprint (RFC
+   * 8555 §8.1).
+   */
   async keyAuthorization(token: string): Promise<string> {
     const { calculateJwkThumbprint } = await import('jose')
     return `${token}.${await calculateJwkThumbprint(this.jwk)}`
@@ -74,8 +82,8 @@ export class AcmeAccount {
   }
 
   /**
-   * Sends a signed request. Without a payload it is a POST-as-GET (RFC 8555 §6.3). If the authority
-   * no longer knows the account, it registers again and repeats the request once.
+   * Sends a signed request, or a POST-as-GET if there is no payload (RFC 8555 §6.3). If the CA no
+   * longer knows the account, registers it again and retries once.
    */
   async post(url: string, payload: object | undefined, signal: AbortSignal): Promise<AcmeResponse> {
     const send = async (): Promise<AcmeResponse> =>
@@ -92,7 +100,9 @@ export class AcmeAccount {
     }
   }
 
-  /** Sends a request that another key of the curve P-256 signs, without any account. */
+  /**
+   * Sends a request signed with the given P-256 key instead of the account key. Needs no account.
+   */
   async postWithKey(
     { url, key: pem }: { readonly url: string; readonly key: string },
     payload: object,
@@ -104,8 +114,9 @@ export class AcmeAccount {
   }
 
   /**
-   * Asks for the account's URL, and creates nothing (RFC 8555 §7.3.1). Undefined if the authority
-   * does not know the key. Rejects with the code `account` if the account is dead.
+   * Looks up the account URL without creating an account (RFC 8555 §7.3.1). Returns undefined if
+   * the CA does not know the key. Rejects with the code `account` if the account is deactivated or
+   * revoked.
    */
   async lookUp(signal: AbortSignal): Promise<string | undefined> {
     const { newAccount: url } = await this.directory(signal)
@@ -122,22 +133,22 @@ export class AcmeAccount {
     throw new AcmeError('account', `the account is ${status}`)
   }
 
-  /** The account's URL. It registers the key if the authority does not know it. */
+  /** Returns the account URL, registering the key if the CA does not know it. */
   async accountUrl(signal: AbortSignal): Promise<string> {
     const registration = (this.registration ??= { url: this.register(signal), signal })
     try {
       return await registration.url
     } catch (error) {
       if (this.registration === registration) this.registration = undefined
-      // The order that began the registration was aborted, but this one was not: begin another.
+      // The order that started the registration was aborted, but this order was not, so start over.
       if (registration.signal.aborted && !signal.aborted) return this.accountUrl(signal)
       throw error
     }
   }
 
   /**
-   * Rejects if the account is dead. `unauthorized` is also the error for a name or an order that
-   * the account may not use, so only a request about the account itself can tell.
+   * Rejects if the account is deactivated or revoked. The CA also returns `unauthorized` for a name
+   * or order that the account may not use, so only an account lookup can tell the two cases apart.
    */
   private async checkAlive(signal: AbortSignal): Promise<void> {
     await this.lookUp(signal).catch((error: unknown) => {
@@ -145,7 +156,10 @@ export class AcmeAccount {
     })
   }
 
-  /** It tries a look-up first: some authorities accept a binding once. */
+  /**
+   * Registers the account. Looks it up first, because some CAs accept an external account binding
+   * only once.
+   */
   private async register(signal: AbortSignal): Promise<string> {
     const known = await this.lookUp(signal)
     if (known !== undefined) return known

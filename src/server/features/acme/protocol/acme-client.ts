@@ -9,37 +9,40 @@ import { issuedCertificate, rootsOf, type IssuedCertificate } from './issued-cer
 import { poll } from './poll.ts'
 import { certificateId, certificateRequest, newPrivateKey } from './x509.ts'
 
-/** All that another process with the same account needs to finish an order. */
+/** Everything that another process with the same account needs to finish an order. */
 export interface PlacedOrder {
   readonly url: string
-  /** The private key of the future certificate, as PEM. */
+  /** The private key for the certificate being ordered, as PEM. */
   readonly key: string
 }
 
 interface OrderOptions {
-  /** The chain of the certificate that this one renews (RFC 9773 §5). */
+  /** The chain of the certificate being renewed (RFC 9773 §5). */
   readonly replaces?: string | undefined
-  /** One of the profiles that the directory lists; '' leaves the choice to the authority. */
+  /** One of the profiles listed in the directory. '' lets the CA choose. */
   readonly profile?: string | undefined
-  /** The common name of the root that the chain should lead to; '' takes the default chain. */
+  /** The common name of the preferred root certificate. '' selects the default chain. */
   readonly preferredChain?: string | undefined
   /** An earlier order for the same names. A new one is placed only if it cannot be finished. */
   readonly resume?: PlacedOrder | undefined
-  /** Gives up `resume`, unless the authority says that it is finalized. */
+  /** Abandons `resume` unless the CA reports that order as finalized. */
   readonly onlyIfFinalized?: boolean | undefined
-  /** Called with a new order, so that the caller can save it. The order waits until it resolves. */
+  /**
+   * Called with a newly placed order so that the caller can save it. The order proceeds once the
+   * callback resolves.
+   */
   readonly onPlaced?: ((order: PlacedOrder) => Promise<void> | void) | undefined
-  /** Makes the call reject with the signal's reason. */
+  /** Aborts the order, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** When the authority wants a renewal (RFC 9773 §4.2), in milliseconds since 1970. */
+/** The renewal window suggested by the CA (ARI, RFC 9773 §4.2), as Unix time in ms. */
 export interface RenewalInfo {
   readonly startMs: number
   readonly endMs: number
-  /** A page that tells operators why. */
+  /** A page that explains the window to operators. */
   readonly explanationUrl: string | undefined
-  /** When to ask again: between a minute and a day from now. */
+  /** How long to wait before polling again: between one minute and one day. */
   readonly retryAfterMs: number
 }
 
@@ -47,7 +50,7 @@ type Job = Proof & Omit<OrderOptions, 'signal'>
 
 const HOUR_MS = 3_600_000
 const ALTERNATES_MAX = 5
-/** The code of the reason `keyCompromise` (RFC 5280 §5.3.1). */
+/** The reason code for `keyCompromise` (RFC 5280 §5.3.1). */
 const KEY_COMPROMISE = 1
 
 const parseOrder = shaped({
@@ -64,15 +67,15 @@ const parseFailure = shaped({ error: 'object' })
 type Order = NonNullable<ReturnType<typeof parseOrder>>
 
 /**
- * Gets certificates from an authority by ACME (RFC 8555). An order can be resumed in any of its
- * states (§7.1.6), also by another process with the same account:
+ * Obtains certificates from a CA using ACME (RFC 8555). An order can be resumed from any state
+ * (§7.1.6), even by another process with the same account:
  *
  *     pending ──challenges──▶ ready ──finalize──▶ processing ──▶ valid ──download──▶ certificate
  *        └──────────────────────┴─────────────────────┴──▶ invalid
  *
- * A slow authority cannot hold a call for ever: each request and each wait for a decision has a
- * timeout. The client then rejects with an AcmeError, as for any other failure of the authority. It
- * is the caller's job to try again later.
+ * A slow CA cannot block a call forever, because every request and every polling loop has a
+ * timeout. On timeout the client rejects with an AcmeError, as it does for any other CA failure.
+ * Retrying is up to the caller.
  */
 export class AcmeClient {
   private readonly account: AcmeAccount
@@ -81,12 +84,12 @@ export class AcmeClient {
     this.account = new AcmeAccount(options)
   }
 
-  /** Resolves with the account's URL. It creates the account if the key is new to the authority. */
+  /** Returns the account URL, creating the account if the CA does not know the key yet. */
   async register(signal: AbortSignal): Promise<string> {
     return this.account.accountUrl(signal)
   }
 
-  /** Orders one certificate for all `names`, which are in lower case and may begin with `*.`. */
+  /** Orders one certificate for all `names`, which must be lowercase and may start with `*.`. */
   async order(
     names: readonly string[],
     solver: ChallengeSolver,
@@ -109,7 +112,10 @@ export class AcmeClient {
     }
   }
 
-  /** Asks when to renew the chain's certificate; undefined if the authority does not offer that. */
+  /**
+   * Fetches the suggested renewal window for the chain's leaf certificate. Returns undefined if the
+   * CA does not support ARI.
+   */
   async renewalInfo(
     chain: string,
     signal: AbortSignal = new AbortController().signal,
@@ -130,17 +136,19 @@ export class AcmeClient {
   }
 
   /**
-   * Revokes the chain's certificate (RFC 8555 §7.6), and resolves also if it was revoked before.
-   * `key` is its private key, and `reason` a code of RFC 5280 §5.3.1. It creates no account.
+   * Revokes the chain's leaf certificate (RFC 8555 §7.6). Also succeeds if it is already revoked.
+   * `key` is the certificate's private key, and `reason` is a code from RFC 5280 §5.3.1. Never
+   * creates an account.
    *
-   * The account signs where it may, because Let's Encrypt takes a signature of the certificate's
-   * key as proof that the key is compromised, whatever the reason says.
+   * The request is signed with the account key where possible, because Let's Encrypt treats a
+   * request signed with the certificate's key as proof of key compromise, regardless of the stated
+   * reason.
    */
   async revoke(chain: string, key: string, reason: number, signal: AbortSignal): Promise<void> {
     const { account } = this
     const url = required((await account.directory(signal)).revokeCert, 'URL for revocations')
     const certificate = new X509Certificate(chain).raw.toString('base64url')
-    // RFC 5280 §5.3.1 wants no code in place of `unspecified`.
+    // RFC 5280 §5.3.1 recommends omitting the reason code instead of sending `unspecified`.
     const payload = { certificate, ...(reason !== 0 && { reason }) }
     try {
       if (reason !== KEY_COMPROMISE && (await this.postIfPermitted(url, payload, signal))) return
@@ -150,7 +158,10 @@ export class AcmeClient {
     }
   }
 
-  /** Resolves with false if the account does not exist, is dead, or may not do this. */
+  /**
+   * Sends a request as the account. Returns false if the account does not exist, is deactivated or
+   * revoked, or is not authorized.
+   */
   private async postIfPermitted(url: string, body: object, signal: AbortSignal): Promise<boolean> {
     try {
       if ((await this.account.lookUp(signal)) === undefined) return false
@@ -163,9 +174,7 @@ export class AcmeClient {
     }
   }
 
-  /**
-   * Places a new order. It names the certificate that it replaces, if the authority accepts that.
-   */
+  /** Places a new order. Identifies the certificate being replaced if the CA supports that. */
   private async place(job: Job): Promise<AcmeResponse> {
     const { names, replaces: chain, profile = '', signal } = job
     const { newOrder, renewalInfo, meta } = await this.account.directory(signal)
@@ -177,9 +186,9 @@ export class AcmeClient {
       try {
         return await this.account.post(newOrder, { ...order, replaces }, signal)
       } catch (error) {
-        // Try again without `replaces`. The certificate may have been replaced already, or belong
-        // to another account or authority. Only the first case has an error type of its own, and
-        // some authorities report the others with status 500.
+        // Retry without `replaces`. The certificate may already have been replaced, or may belong
+        // to another account or CA. Only the first case has a dedicated error type, and some CAs
+        // report the other two with status 500.
         if (!isPermanent(error, 500)) throw error
       }
     }
@@ -187,8 +196,8 @@ export class AcmeClient {
   }
 
   /**
-   * Finishes an earlier order. Resolves with undefined if a new order is needed: the earlier one is
-   * unknown or in no state to go on, or its certificate cannot be downloaded or used.
+   * Resumes an earlier order. Returns undefined if a new order is needed because the earlier one is
+   * unknown or cannot continue, or because its certificate cannot be downloaded or used.
    */
   private async resume(placed: PlacedOrder, job: Job): Promise<IssuedCertificate | undefined> {
     let order: Order
@@ -209,7 +218,7 @@ export class AcmeClient {
     }
   }
 
-  /** Takes an order from its present state to the certificate (RFC 8555 §7.4). */
+  /** Drives an order from its current state to an issued certificate (RFC 8555 §7.4). */
   private async finish(begun: Order, placed: PlacedOrder, job: Job): Promise<IssuedCertificate> {
     const { account } = this
     const { names, signal } = job
@@ -227,13 +236,15 @@ export class AcmeClient {
     }
     if (isIssuing(order)) order = await poll(account, { ...resource, goesOn: isIssuing, after })
     if (isIssuing(order) || order.status === 'pending') {
-      throw new AcmeError('timeout', `the order is still ${order.status} at the authority`)
+      throw new AcmeError('timeout', `the order is still ${order.status} at the CA`)
     }
     if (order.status !== 'valid') throw problemError('the order failed', parseFailure(order)?.error)
     return this.download(required(order.certificate, 'certificate URL'), placed.key, job)
   }
 
-  /** The preferred chain if the authority offers it (RFC 8555 §7.4.2), or else its default. */
+  /**
+   * Downloads the preferred chain if the CA offers it (RFC 8555 §7.4.2), or else the default chain.
+   */
   private async download(url: string, key: string, job: Job): Promise<IssuedCertificate> {
     const { names, preferredChain = '', signal } = job
     const { text, alternates } = await this.account
@@ -250,7 +261,7 @@ export class AcmeClient {
         const other = issuedCertificate(response.text, { names, key })
         if (rootsOf(other.chain).includes(preferredChain)) return other
       } catch {
-        // Any chain is better than no certificate.
+        // Ignore a broken alternate, since any chain is better than no certificate.
         signal.throwIfAborted()
       }
     }
@@ -262,7 +273,10 @@ function isIssuing({ status }: Order): boolean {
   return status === 'ready' || status === 'processing'
 }
 
-/** A certificate outlasts its order, so `expires` does not end an order that is valid. */
+/**
+ * Whether an order can be resumed. A certificate outlives its order, so `expires` is ignored for a
+ * valid order.
+ */
 function isWorthResuming({ status, expires = '' }: Order, { onlyIfFinalized }: Job): boolean {
   if (status === 'valid') return true
   if (Date.parse(expires) < Date.now()) return false
@@ -270,10 +284,13 @@ function isWorthResuming({ status, expires = '' }: Order, { onlyIfFinalized }: J
   return onlyIfFinalized !== true && (status === 'pending' || status === 'ready')
 }
 
-/** An authority that knows no profiles would ignore the wish, and issue another certificate. */
+/**
+ * Throws if the CA does not offer the profile. A CA without profile support would silently ignore
+ * it and issue a different kind of certificate.
+ */
 function checkProfile(profile: string, offered: unknown): void {
   const names = isObject(offered) ? Object.keys(offered) : []
   if (names.includes(profile)) return
   const known = oneLine(names.join(', ')) || 'none'
-  throw new AcmeError('response', `the authority has no profile ${profile}; it offers ${known}`)
+  throw new AcmeError('response', `the CA has no profile ${profile}; it offers ${known}`)
 }

@@ -2,17 +2,17 @@ import { CodedError } from '../../../../std/errors.ts'
 import { isObject, shaped } from '../../../../std/shape.ts'
 
 /**
- * What went wrong:
+ * The kinds of ACME failure:
  *
- * - `network`: the authority gave no response.
- * - `refused`: it refused a request, or failed an order; `type` says why.
- * - `account`: the account was deactivated or revoked, which is final (RFC 8555 §7.3.6).
- * - `validation`: it could not validate a challenge.
- * - `response`: its response breaks RFC 8555, or a limit.
- * - `undecided`: it did not decide on a challenge in time, and reported no error.
- * - `timeout`: it did not issue the certificate in time.
- * - `solver`: a challenge of this type is not offered, or its response could not be published.
- * - `certificate`: it issued a certificate that cannot be used.
+ * - `network`: the CA did not respond.
+ * - `refused`: the CA rejected a request or failed an order; `type` says why.
+ * - `account`: the account was deactivated or revoked, which is permanent (RFC 8555 §7.3.6).
+ * - `validation`: the CA could not validate a challenge.
+ * - `response`: the CA's response violates RFC 8555 or exceeds a limit.
+ * - `undecided`: the CA neither validated a challenge in time nor reported an error.
+ * - `timeout`: the CA did not issue the certificate in time.
+ * - `solver`: the challenge type is not offered, or the challenge response could not be published.
+ * - `certificate`: the CA issued a certificate that cannot be used.
  */
 export type AcmeErrorCode =
   | 'network'
@@ -32,7 +32,10 @@ interface AcmeErrorFacts extends ErrorOptions {
   readonly retryAfterMs?: number | undefined
 }
 
-/** Let's Encrypt's message about a paused name ends in a link of several hundred characters. */
+/**
+ * Large enough for Let's Encrypt's message about a paused name, which ends in a URL of several
+ * hundred characters.
+ */
 const TEXT_LENGTH_MAX = 800
 const TYPE_PREFIX = 'urn:ietf:params:acme:error:'
 
@@ -43,16 +46,16 @@ const parseProblem = shaped({
   subproblems: 'list?',
 })
 
-/** Why an exchange with the certificate authority failed. The message is one line for people. */
+/** A failed exchange with the CA. The message is a single human-readable line. */
 export class AcmeError extends CodedError<AcmeErrorCode> {
   override readonly name = 'AcmeError'
-  /** The type of the problem (RFC 8555 §6.7) without its prefix, such as `rateLimited`. */
+  /** The problem type (RFC 8555 §6.7) without its URN prefix, such as `rateLimited`. */
   readonly type: string | undefined
-  /** The authority's own words. */
+  /** The error detail as given by the CA. */
   readonly detail: string | undefined
-  /** The HTTP status of a refused request. */
+  /** The HTTP status of a rejected request. */
   readonly status: number | undefined
-  /** The wait that the authority asked for, or 0. It has no upper bound. */
+  /** The delay that the CA requested with Retry-After, or 0. Not capped. */
   readonly retryAfterMs: number
 
   constructor(code: AcmeErrorCode, message: string, facts: AcmeErrorFacts = {}) {
@@ -72,7 +75,9 @@ export function hasType(error: unknown, type: string): error is AcmeError {
   return error instanceof AcmeError && error.type === type
 }
 
-/** Whether the authority refused with a status up to `statusMax`, and waiting will not help. */
+/**
+ * Whether the CA rejected the request with a status up to `statusMax` and retrying will not help.
+ */
 export function isPermanent(error: unknown, statusMax = 499): boolean {
   if (!(error instanceof AcmeError) || error.status === undefined) return false
   const { status, type, retryAfterMs, isRateLimit } = error
@@ -80,7 +85,7 @@ export function isPermanent(error: unknown, statusMax = 499): boolean {
   return status >= 400 && status <= statusMax && !isTemporary
 }
 
-/** The error for a problem document (RFC 7807). `what` says what failed. */
+/** Converts a problem document (RFC 7807) to an AcmeError. `summary` says what failed. */
 export function problemError(
   what: string,
   body: unknown,
@@ -91,14 +96,16 @@ export function problemError(
   const details = [problem, ...(problem?.subproblems ?? [])].flatMap((each) =>
     isObject(each) && typeof each['detail'] === 'string' ? [each['detail']] : [],
   )
-  // RFC 8555 §7.3.3: a person must visit this page, for example to agree to new terms.
+  // RFC 8555 §7.3.3: a human must visit this page, for example to accept new terms of service.
   if (type === 'userActionRequired' && problem?.instance) details.push(`visit ${problem.instance}`)
   const detail = oneLine(details.join('; ')) || undefined
   const message = [what, type, detail].filter((part) => part !== undefined).join(': ')
   return new AcmeError(code, message, { ...facts, type, detail })
 }
 
-/** Makes another program's text safe for logs and terminals: one short line, no control codes. */
+/**
+ * Sanitizes external text for logs and terminals: one line, limited length, no control characters.
+ */
 export function oneLine(text: string): string {
   return text
     .replaceAll(/[\p{C}\s]+/gu, ' ')

@@ -21,17 +21,19 @@ interface AcmeRequest {
 export interface AcmeResponse {
   readonly status: number
   readonly text: string
-  /** Undefined if the text is not JSON. */
+  /** Undefined if the body is not JSON. */
   readonly json: unknown
   readonly location: string | undefined
-  /** The URLs of Link with the relation `alternate` (RFC 8288 §3). */
+  /** The URLs in Link headers with `rel="alternate"` (RFC 8288 §3). */
   readonly alternates: readonly string[]
   readonly nonce: string | undefined
-  /** The wait that Retry-After asks for; 0 without that header. */
+  /** The delay from the Retry-After header, or 0 if there is none. */
   readonly retryAfterMs: number
 }
 
-/** Sends one request to the authority, with limits on time and size. Resolves for any status. */
+/**
+ * Sends one request to the CA, with a timeout and a response size limit. Resolves for any status.
+ */
 export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
   const { method, body, tls, signal } = request
   const url = httpsUrl(request.url)
@@ -59,7 +61,7 @@ export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
   }
 }
 
-/** Returns a 2xx response. For any other, it throws the problem that the authority reported. */
+/** Returns the response if its status is 2xx. Otherwise throws the problem that the CA reported. */
 export function accepted(response: AcmeResponse): AcmeResponse {
   const { status, json } = response
   if (status >= 200 && status < 300) return response
@@ -67,20 +69,20 @@ export function accepted(response: AcmeResponse): AcmeResponse {
   throw problemError(`the authority responded with ${status}`, json, facts)
 }
 
-/** Returns a part of a response, and throws if it is missing or did not parse. */
+/** Returns a value parsed from a response, or throws if it is missing or invalid. */
 export function required<Value>(value: Value | undefined, what: string): Value {
   if (value === undefined) throw new AcmeError('response', `the authority sent no valid ${what}`)
   return value
 }
 
-/** RFC 8555 §6.1 requires HTTPS. */
+/** Parses a URL and throws unless it is HTTPS, as RFC 8555 §6.1 requires. */
 export function httpsUrl(text: string): URL {
   const url = text.length <= URL_LENGTH_MAX && URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'https:') return url
   throw new AcmeError('response', `the authority named a URL that is not https: ${oneLine(text)}`)
 }
 
-/** A URL that may be shown to operators as a link; undefined for any other text. */
+/** Returns the URL if it is safe to show to operators as a link, or else undefined. */
 export function pageUrl(text: unknown): string | undefined {
   const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined
   const isPage = url?.protocol === 'https:' || url?.protocol === 'http:'

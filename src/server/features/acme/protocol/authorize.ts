@@ -5,21 +5,21 @@ import { required, type AcmeResponse } from './acme-transport.ts'
 import type { Challenge, ChallengeSolver } from './challenge-solver.ts'
 import { poll } from './poll.ts'
 
-/** How long the authority may go on repeating a validation that has failed (RFC 8555 §8.2). */
+/** How long to wait while the CA retries a failed validation (RFC 8555 §8.2). */
 const RETRIES_MS = 30_000
 
-/** The names of an order, and the way to prove control of them. */
+/** The names in an order, and the solver that proves control of them. */
 export interface Proof {
   readonly names: readonly string[]
   readonly solver: ChallengeSolver
   readonly signal: AbortSignal
 }
 
-/** An authorization whose challenge the authority has not validated yet. */
+/** An authorization whose challenge the CA has not validated yet. */
 interface PendingAuthorization {
   readonly url: string
   readonly challenge: Challenge
-  /** Undefined if the authority is validating already. */
+  /** Undefined if the CA is already validating the challenge. */
   readonly challengeUrl: string | undefined
 }
 
@@ -29,7 +29,7 @@ const parseFailure = shaped({ error: 'object' })
 
 type Authorization = NonNullable<ReturnType<typeof parseAuthorization>>
 
-/** Proves control of each name that the account has no valid authorization for (RFC 8555 §7.5). */
+/** Proves control of each name for which the account has no valid authorization (RFC 8555 §7.5). */
 export async function authorize(
   account: AcmeAccount,
   urls: readonly string[],
@@ -53,15 +53,18 @@ export async function authorize(
     }
     await validate(account, open, job)
   } finally {
-    // Clean up one at a time, since two runs of a hook may edit the same DNS record. After an abort
-    // the responses stay: another node may be resuming the order.
+    // Clean up sequentially, since two hook runs may edit the same DNS record. After an abort,
+    // leave the responses in place, because another node may be resuming the order.
     for (const challenge of signal.aborted ? [] : presented) {
       await solver.cleanUp(challenge).catch(() => {})
     }
   }
 }
 
-/** Reads an authorization and picks the solver's challenge. Returns none if it is valid already. */
+/**
+ * Fetches an authorization and picks the challenge of the solver's type. Returns an empty list if
+ * the authorization is already valid.
+ */
 async function readPending(
   account: AcmeAccount,
   url: string,
@@ -69,7 +72,7 @@ async function readPending(
 ): Promise<PendingAuthorization[]> {
   const { json } = await account.post(url, undefined, signal)
   const authorization = required(parseAuthorization(json), 'authorization')
-  // The name goes to a solver, and perhaps to a hook. So only a name of the order is accepted.
+  // The name is passed to a solver and possibly to a hook, so only accept names from our order.
   const bases = names.map((name) => name.replace(/^\*\./, ''))
   const base = bases.find((each) => each === authorization.identifier['value'])
   const name = required(base, 'name in an authorization')
@@ -77,14 +80,14 @@ async function readPending(
   if (authorization.status !== 'pending') throw failureOf(name, authorization)
   const offer = authorization.challenges.map(parseChallenge).find((it) => it?.type === solver.type)
   if (offer === undefined) {
-    throw new AcmeError('solver', `the authority offers no ${solver.type} challenge for ${name}`)
+    throw new AcmeError('solver', `the CA offers no ${solver.type} challenge for ${name}`)
   }
   const token = required(/^[\w-]{1,256}$/.exec(offer.token)?.[0], 'token')
   const challenge = { name, token, keyAuthorization: await account.keyAuthorization(token) }
   return [{ url, challenge, challengeUrl: offer.status === 'pending' ? offer.url : undefined }]
 }
 
-/** Asks the authority to validate the challenges, and waits until all are valid. */
+/** Asks the CA to validate the challenges, and waits until all are valid. */
 async function validate(
   account: AcmeAccount,
   open: readonly PendingAuthorization[],
@@ -102,9 +105,10 @@ async function validate(
     if (authorization.status === 'pending') {
       if (problemOf(authorization, solver.type) === undefined) {
         const what = `the ${solver.type} challenge for ${challenge.name}`
-        throw new AcmeError('undecided', `the authority has not decided on ${what} yet`)
+        throw new AcmeError('undecided', `the CA has not finished validating ${what}`)
       }
-      // The next order might get this authorization again, with its failing challenge (§7.5.2).
+      // Deactivate it, or the next order might reuse this authorization and its failing challenge
+      // (§7.5.2).
       await account.post(url, { status: 'deactivated' }, signal).catch(() => {})
     }
     throw failureOf(challenge.name, authorization, solver.type)
@@ -112,9 +116,10 @@ async function validate(
 }
 
 /**
- * Decides how long to wait for one authorization. Some authorities leave it pending after a failed
- * validation, note the error in the challenge, and try again for days. The wait then ends after
- * RETRIES_MS, or at once if their next try is later than that.
+ * Returns a predicate for whether to keep polling one authorization. After a failed validation,
+ * some CAs leave it pending, record the error in the challenge, and keep retrying for days. Polling
+ * then stops after VALIDATION_RETRY_WAIT_MS, or immediately if the CA's next retry is later than
+ * that.
  */
 function patienceFor(type: string): (read: Authorization, retryAfterMs: number) => boolean {
   let untilMs: number | undefined
@@ -126,7 +131,9 @@ function patienceFor(type: string): (read: Authorization, retryAfterMs: number) 
   }
 }
 
-/** The error of the challenge of that type; without a type, of any challenge. */
+/**
+ * Returns the error of the challenge with the given type, or of any challenge if `type` is omitted.
+ */
 function problemOf({ challenges }: Authorization, type?: string): object | undefined {
   return challenges
     .filter((each) => type === undefined || (isObject(each) && each['type'] === type))
@@ -137,5 +144,5 @@ function problemOf({ challenges }: Authorization, type?: string): object | undef
 function failureOf(name: string, authorization: Authorization, type?: string): AcmeError {
   const detail = `the authorization is ${oneLine(authorization.status)}`
   const problem = problemOf(authorization, type) ?? problemOf(authorization) ?? { detail }
-  return problemError(`the authority could not validate ${name}`, problem, { code: 'validation' })
+  return problemError(`the CA could not validate ${name}`, problem, { code: 'validation' })
 }

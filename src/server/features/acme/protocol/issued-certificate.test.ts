@@ -8,7 +8,7 @@ const issue = (options = {}) =>
 const good = issue()
 const expired = issue({ expired: true })
 
-test('issuedCertificate: it keeps the certificates of a chain, and no text between them', () => {
+test('parseIssuedCertificate: keeps the certificates in a chain and strips any text between them', () => {
   const text = `first\n${good.cert}\nsecond\n${authority.pem}`
   const { chain } = issuedCertificate(text, { names: ['*.a.test'], key: good.key })
   expect(chain).toBe(good.cert + authority.pem)
@@ -21,6 +21,6 @@ test.each([
   ['expired on', expired.cert, expired.key, '*.a.test'],
   ['is not signed by the next', good.cert + new TestAuthority().pem, good.key, '*.a.test'],
   ['has too long a chain', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
-])('issuedCertificate: it refuses one that %s', (why, text, key, name) => {
+])('parseIssuedCertificate: rejects a certificate that %s', (why, text, key, name) => {
   expect(() => issuedCertificate(text, { names: [name], key })).toThrow(why)
 })

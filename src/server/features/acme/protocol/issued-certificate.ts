@@ -1,11 +1,11 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { AcmeError } from './acme-error.ts'
 
-/** A certificate that matches its key and names. Times are milliseconds since 1970. */
+/** A certificate verified to match its key and names. Times are Unix time in ms. */
 export interface IssuedCertificate {
-  /** PEM: the certificate, then its issuers. */
+  /** The leaf certificate followed by its issuers, as PEM. */
   readonly chain: string
-  /** PEM. */
+  /** The private key, as PEM. */
   readonly key: string
   readonly notBeforeMs: number
   readonly notAfterMs: number
@@ -13,7 +13,10 @@ export interface IssuedCertificate {
 
 const CHAIN_LENGTH_MAX = 6
 
-/** Checks the chain that an authority sent. Throws an AcmeError if it cannot serve the names. */
+/**
+ * Parses and validates the chain sent by the CA. Throws an AcmeError if it is not usable for
+ * `names`.
+ */
 export function issuedCertificate(
   text: string,
   { names, key }: { readonly names: readonly string[]; readonly key: string },
@@ -34,7 +37,7 @@ export function issuedCertificate(
   return { chain, key, notBeforeMs: Date.parse(leaf.validFrom), notAfterMs }
 }
 
-/** The common names of the root that a chain leads to: the issuer of its last certificate. */
+/** Returns the common names of a chain's root, which is the issuer of its last certificate. */
 export function rootsOf(chain: string): string[] {
   return [parseChain(chain).at(-1)?.toLegacyObject().issuer.CN ?? []].flat()
 }
@@ -43,7 +46,7 @@ function parseChain(text: string): X509Certificate[] {
   const blocks = text.split(/(?=-----BEGIN )/).filter((block) => block.startsWith('-----BEGIN '))
   if (blocks.length > CHAIN_LENGTH_MAX) throw unusable('has too long a chain')
   try {
-    // This refuses a private key in the chain, as RFC 8555 §11.4 asks.
+    // This also rejects a private key in the chain, as RFC 8555 §11.4 recommends.
     return blocks.map((block) => new X509Certificate(block))
   } catch {
     throw unusable('has a chain with something other than certificates')

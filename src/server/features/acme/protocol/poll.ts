@@ -4,25 +4,25 @@ import { required, type AcmeResponse } from './acme-transport.ts'
 
 const FIRST_WAIT_MS = 250
 const BACKOFF_MAX_MS = 5_000
-/** Some authorities ask for a day, and decide within seconds. */
+/** Caps Retry-After, because some CAs ask for a day but finish within seconds. */
 const WAIT_MAX_MS = 10_000
 const TIMEOUT_MS = 180_000
 
 interface Poll<Resource> {
   readonly url: string
-  /** The name of the resource in errors. */
+  /** The resource name to use in error messages. */
   readonly what: string
   readonly parse: (json: unknown) => Resource | undefined
-  /** Whether to read it again. `retryAfterMs` is the whole wait that the authority asks for. */
+  /** Whether to poll again. `retryAfterMs` is the uncapped delay that the CA requested. */
   readonly goesOn: (resource: Resource, retryAfterMs: number) => boolean
-  /** The response to the request that began the work. */
+  /** The response to the request that started the operation. */
   readonly after?: AcmeResponse | undefined
   readonly signal: AbortSignal
 }
 
 /**
- * Reads a resource while the authority works on it, and obeys `Retry-After` up to WAIT_MAX_MS.
- * After TIMEOUT_MS it resolves with the resource as it is, so the caller must check its state.
+ * Polls a resource while the CA processes it, honouring `Retry-After` up to WAIT_MAX_MS. After
+ * TIMEOUT_MS it returns the resource as is, so the caller must check its status.
  */
 export async function poll<Resource>(
   account: AcmeAccount,

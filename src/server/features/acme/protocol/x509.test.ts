@@ -6,7 +6,7 @@ import { alpnCertificate, certificateId, der, readDer, sequence, TAG } from './x
 const hex = (text: string) => Buffer.from(text, 'hex')
 const whole = ({ tag, content }: { tag: number; content: Buffer }) => der(tag, content)
 
-test('der: values of every length are read back, and a cut one is left out', () => {
+test('der: round-trips values of every length and omits a truncated value', () => {
   const lengths = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.constant(65_535))
   fc.assert(
     fc.property(lengths, (length) => {
@@ -18,7 +18,7 @@ test('der: values of every length are read back, and a cut one is left out', () 
   )
 })
 
-test('certificateId: it gives the example of RFC 9773 §4.1, with its leading zero', () => {
+test('certificateId: matches the example in RFC 9773 §4.1, including its leading zero', () => {
   const { cert } = alpnCertificate('example.com', 'proof')
   expect(certificateId(cert)).toBeUndefined()
   const [content, ...signature] = readDer(readDer(new X509Certificate(cert).raw)[0]!.content)
@@ -30,7 +30,7 @@ test('certificateId: it gives the example of RFC 9773 §4.1, with its leading ze
   expect(certificateId(example.toString())).toBe('aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE')
 })
 
-test('alpnCertificate: it is signed by its own key, for one name of any length', () => {
+test('createAlpnCertificate: creates a self-signed certificate for a single name of any length', () => {
   const name = `${'a'.repeat(63)}.${'b'.repeat(63)}.${'c'.repeat(63)}.test`
   const { cert, key } = alpnCertificate(name, 'proof')
   const certificate = new X509Certificate(cert)

@@ -9,7 +9,8 @@ import {
 } from 'node:crypto'
 import { DAY_MS } from '../../../../std/duration.ts'
 
-// node:crypto reads certificates, but writes none and hides their extensions.
+// Minimal DER encoding and parsing. node:crypto can parse certificates, but cannot create them and
+// does not expose their extensions.
 
 const OID = {
   commonName: Buffer.from('0603550403', 'hex'),
@@ -20,7 +21,7 @@ const OID = {
   ecdsaWithSha256: Buffer.from('06082a8648ce3d040302', 'hex'),
 } as const
 
-/** The tags of X.690 that certificates use. */
+/** The ASN.1 tags (X.690) used in certificates. */
 export const TAG = {
   boolean: 0x01,
   integer: 0x02,
@@ -35,7 +36,7 @@ export const TAG = {
 
 const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
 
-/** A new private key of the curve P-256 as PEM, for an account or a certificate. */
+/** Generates a P-256 private key as PEM, for an account or a certificate. */
 export function newPrivateKey(): string {
   return generateKeyPairSync('ec', {
     namedCurve: 'P-256',
@@ -45,8 +46,8 @@ export function newPrivateKey(): string {
 }
 
 /**
- * A certificate request (RFC 2986 §4) as DER. Its subject is empty: a common name has at most 64
- * characters, and RFC 8555 §7.4 needs none.
+ * Creates a CSR (RFC 2986 §4) as DER. The subject is empty, because a common name is limited to 64
+ * characters and RFC 8555 §7.4 does not require one.
  */
 export function certificateRequest(names: readonly string[], key: string): Buffer {
   const extensions = der(TAG.set, sequence(alternativeNames(names)))
@@ -55,7 +56,7 @@ export function certificateRequest(names: readonly string[], key: string): Buffe
   return signed(sequence(version, sequence(), publicKeyInfo(key), attributes), key)
 }
 
-/** The self-signed certificate that answers a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
+/** Creates the self-signed certificate for a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
 export function alpnCertificate(
   name: string,
   keyAuthorization: string,
@@ -64,7 +65,7 @@ export function alpnCertificate(
   return selfSigned(name, sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest)))
 }
 
-/** A certificate for the name that no client trusts, with a new key, as PEM. */
+/** Creates a self-signed certificate for `name` with a new key, as PEM. */
 export function selfSigned(
   name: string,
   ...extensions: readonly Buffer[]
@@ -86,8 +87,8 @@ export function selfSigned(
 }
 
 /**
- * The id by which the authority knows a chain's first certificate (RFC 9773 §4.1). Undefined if the
- * certificate has no authority key identifier.
+ * Returns the ARI certificate ID of a chain's leaf (RFC 9773 §4.1), or undefined if the certificate
+ * has no authority key identifier.
  */
 export function certificateId(chain: string): string | undefined {
   const [certificate] = readDer(new X509Certificate(chain).raw)
@@ -119,7 +120,7 @@ function signed(content: Buffer, key: string): Buffer {
   return sequence(content, sequence(OID.ecdsaWithSha256), bits)
 }
 
-/** RFC 5280 §4.1.2.5: years have two digits until 2049. */
+/** Encodes a time. Years up to 2049 use two digits (RFC 5280 §4.1.2.5). */
 function time(dateMs: number): Buffer {
   const text = `${new Date(dateMs).toISOString().slice(0, 19).replaceAll(/\D/g, '')}Z`
   if (text >= '2050') return der(TAG.generalizedTime, Buffer.from(text))
@@ -145,7 +146,7 @@ interface DerValue {
   readonly content: Buffer
 }
 
-/** The values that follow each other in `bytes`, up to the first one that is malformed. */
+/** Parses consecutive DER values from `bytes`, stopping at the first malformed one. */
 export function readDer(bytes: Buffer | undefined): DerValue[] {
   const values: DerValue[] = []
   for (let rest = bytes ?? Buffer.of(); rest.length >= 2;) {

@@ -38,37 +38,48 @@ import { OwnAgents } from './own-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
 import { LAST_SEEN, endpointOf, splitListedId } from './last-seen.ts'
 
-/** Asks for the round-trip times of the agents on one page. They change too often for the feed. */
+/**
+ * RPC that fetches the RTTs of the agents on one result page. RTTs change too often to be part of
+ * the feed.
+ */
 const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [string, number])[]>({
   name: 'agents.round-trips',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),
   merge: (results) => results.flat(),
 })
 
-/** How often a node reads the feeds in the background, and the oldest one saves LAST_SEEN. */
+/**
+ * How often each node reads the feeds in the background, and how often the oldest node saves
+ * LAST_SEEN records.
+ */
 const ROUND_MS = 10_000
 
-/** How long a search waits for the feeds, and how long a stopping node may spend on saving. */
+/** How long a search waits for the feeds, and how long a node may spend saving during shutdown. */
 const WAIT_MS = 3_000
 
-/** The list of endpoints accepts labels of this age. For newer ones it waits only briefly. */
+/**
+ * How stale the labels in the endpoint list may be, and how briefly the list waits for a refresh.
+ */
 const LABELS_AGE_MS = 1_000
 const LABELS_WAIT_MS = 100
 
-/** The size of one response of a node to CHANGES_CALL. It takes a few milliseconds to parse. */
+/**
+ * The maximum size of one node's response to CHANGES_CALL. A page takes a few milliseconds to
+ * parse.
+ */
 const PAGE_BYTES = 256 * 1024
 
 /**
- * The list of all agents of the cluster. Each node keeps the whole list in its primary process. A
- * search first asks every node for what has changed, and then reads from memory. Workers only
- * publish the feed of their own tunnels.
+ * The directory of all agents in the cluster. Each node keeps a full copy in its primary process. A
+ * search first fetches the latest changes from every node and then reads from memory. Workers only
+ * publish the feed of their local tunnels.
  *
- *     each process: OwnAgents ─▶ each node: FeedReader ─▶ AgentTable ─▶ findAgents
- *                oldest node: LastSeenSaver ─▶ records ───────▲
+ *     each process: LocalAgents ─▶ each node: FeedReader ─▶ AgentTable ─▶ findAgents
+ *                   oldest node: LastSeenSaver ─▶ records ──────▲
  *
- * A node that does not respond holds up the reading of the feeds for WAIT_MS at most. Its agents
- * keep their last known state, and the response names the node in `missing_nodes`. Once gossip
- * finds the node unreachable, its tunnels count as ended.
+ * An unresponsive node delays a read by at most READ_TIMEOUT_MS. Its agents keep their last known
+ * state, and the response lists the node in `missing_nodes`. Once gossip marks the node as
+ * unreachable, its tunnels are treated as closed.
  */
 class AgentDirectory implements AgentSource {
   readonly handlers = [
@@ -92,10 +103,10 @@ class AgentDirectory implements AgentSource {
   private readonly feeds: FeedReader
   private readonly saver: LastSeenSaver
   private readonly duplicates: DuplicateDetector
-  /** Whether a record of an enrolled agent was ever seen. Until then there is nothing to save. */
+  /** Whether any enrolled agent's record has been seen. Until then there is nothing to save. */
   private hasEnrolled = false
   private isRunning = false
-  /** Whether the last save failed. Only the first failure in a row is logged. */
+  /** Whether the last save failed. Only the first of consecutive failures is logged. */
   private isFailing = false
   private readMs = Number.NEGATIVE_INFINITY
 
@@ -123,8 +134,8 @@ class AgentDirectory implements AgentSource {
   }
 
   /**
-   * Saves when the agents that have just disconnected were last seen. Every stopping node does so,
-   * because it may be the last one of the cluster.
+   * Saves the last-seen times of the agents that have just disconnected. Every node does this on
+   * shutdown, because it may be the last node in the cluster.
    */
   async flush(): Promise<void> {
     if (!this.isRunning) return
@@ -191,9 +202,9 @@ class AgentDirectory implements AgentSource {
   }
 
   /**
-   * Saves one batch, and resolves with whether more is due. What fails stays due for the next
-   * round. A node that has not received the cluster's records saves nothing: it could overwrite
-   * newer ones.
+   * Saves one batch and returns whether more are due. A failed batch is retried in the next round.
+   * A node that has not synced the cluster's records saves nothing, since it could overwrite newer
+   * ones.
    */
   private async save(goneMs?: number): Promise<boolean> {
     if (this.primary?.isUnsynced() !== false) return false
@@ -203,7 +214,7 @@ class AgentDirectory implements AgentSource {
       return hasMore
     } catch (error) {
       const about = { reason: describeError(error) }
-      if (!this.isFailing) this.node.logger.warn('sightings of agents not saved; retrying', about)
+      if (!this.isFailing) this.node.logger.warn('last-seen times of agents not saved; retrying', about)
       this.isFailing = true
       return false
     }
@@ -214,7 +225,8 @@ class AgentDirectory implements AgentSource {
     const nodeIds = nodesOf(rows).filter((id) => !silent.has(id))
     const ids = rows.filter(({ present }) => present.length > 0).map(({ id }) => id)
     const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
-    // The map keeps the last value of each agent, and the sort puts the shortest time last.
+    // Sort in descending order, so that the last value per agent, which the map keeps, is its
+    // lowest RTT.
     const roundTrips = new Map(results.flat().sort(([, a], [, b]) => b - a))
     return rows.map((row) => this.documentOf(row, roundTrips.get(row.id)))
   }
@@ -270,7 +282,9 @@ interface FoundAgents extends Page<AgentRow> {
   readonly counts: Readonly<Record<ListedState, number>>
 }
 
-/** Returns one page of the agents that match, and their counts, from one pass over the table. */
+/**
+ * Returns one page of matching agents and their counts, computed in a single pass over the table.
+ */
 export async function findAgents(agents: AgentTable, search: AgentSearch): Promise<FoundAgents> {
   const { q = '', tenant, state, sort, limit, cursor } = search
   const words = [...new Set(q.toLowerCase().match(/\S+/g))]
@@ -286,7 +300,7 @@ export async function findAgents(agents: AgentTable, search: AgentSearch): Promi
     for (const row of matching) counts[row.state] += 1
     const wanted = state === 'all' ? matching : matching.filter((row) => row.state === state)
     total += wanted.length
-    // One row beyond the limit is kept, to tell whether there is a next page.
+    // Keep one extra row to detect whether there is a next page.
     first = pageOf(first.concat(wanted), { keyOf, limit: limit + 1, cursor }).items
   }
   return { ...pageOf(first, { keyOf, limit }), total, counts }
@@ -294,7 +308,9 @@ export async function findAgents(agents: AgentTable, search: AgentSearch): Promi
 
 const DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }
 
-/** When an agent was last seen, for sorting. All online agents tie, so their order is stable. */
+/**
+ * Returns an agent's last-seen time as a sort key. All online agents tie, so their order is stable.
+ */
 function seenRank({ present, past }: AgentRow): number {
   return present.length > 0 ? Number.MAX_SAFE_INTEGER : (past?.atMs ?? 0)
 }

@@ -6,7 +6,10 @@ import type { EndpointLabels } from '../../feature.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
 import { endpointOf, labelTexts } from './last-seen.ts'
 
-/** The labels shown for one endpoint. Many agents may serve it, each with labels of its own. */
+/**
+ * The maximum number of labels shown per endpoint. Many agents may serve it, each with its own
+ * labels.
+ */
 const LABELS_MAX = 32
 
 interface AgentLabelsOptions {
@@ -17,11 +20,14 @@ interface AgentLabelsOptions {
   readonly refresh: () => Promise<void>
 }
 
-/** The labels of an endpoint are those of the agents that serve it, or served it last. */
+/** Derives each endpoint's labels from the agents that serve it or last served it. */
 export function agentLabels(options: AgentLabelsOptions): EndpointLabels {
   const { agents, table, tenants, refresh } = options
 
-  /** Whether the agent is offline while others serve the endpoint. Its labels then do not count. */
+  /**
+   * Whether the agent is offline while other agents serve the endpoint. Its labels are then
+   * ignored.
+   */
   const isReplaced = ({ present }: AgentRow, routeKey: RouteKey): boolean =>
     present.length === 0 && table.servedBy(routeKey).length > 0
 

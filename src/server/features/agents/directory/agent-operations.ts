@@ -18,59 +18,60 @@ import { WAITING_CAUSES } from '../agent-record.ts'
 import { LISTED_STATES } from './agent-table.ts'
 import { listedId } from './last-seen.ts'
 
-const enrollment = object('Enrollment', 'How an agent enrolled; missing with an ordinary token.', {
-  enrolled_at: time('When it enrolled.'),
-  join_key_id: text('The join key that it used.'),
-  listen: list('The endpoints that it may listen on; `*` ends a beginning.', text('')),
-  shared: list('Those of `listen` that it shares with the agents of its join key.', text('')),
-  labels: table('The labels that its join key or an operator gave it.', text('')),
-  key_fingerprint: text('Names its key pair. An agent that waits shows it too.'),
+const enrollment = object('Enrollment', "The agent's enrollment. Omitted for agents that use an ordinary token.", {
+  enrolled_at: time('When the agent enrolled.'),
+  join_key_id: text('The ID of the join key that the agent used.'),
+  listen: list('The endpoints that the agent may listen on. A trailing `*` matches any suffix.', text('')),
+  shared: list('The entries of `listen` that are shared with other agents of the same join key.', text('')),
+  labels: table('The labels assigned by the join key or by an operator.', text('')),
+  key_fingerprint: text("The fingerprint of the agent's key pair. A pending agent also prints it."),
   cause: optional(
     word(
-      'Why it waits. `reimaged`: a new key pair asks for an enrolled name. `forgotten`: it says ' +
-        'that it was enrolled, as after a restore, and nothing proves that.',
+      'Why the agent is awaiting approval. `reimaged`: a new key pair requests a name that ' +
+        'is already enrolled. `forgotten`: the agent claims to have been enrolled (for ' +
+        'example, before a restore), but this cannot be verified.',
       WAITING_CAUSES,
     ),
   ),
-  contested: optional(text('While it waits: a pattern under which another identity listened.')),
+  contested: optional(text('For a pending agent: a requested pattern under which another identity was listening.')),
 })
 
 const summary = {
-  name: text('The name that it enrolled with or announced; without one, its address.'),
-  tenant_id: text('Its tenant; empty outside of tenants.'),
-  state: word('`pending` waits for approval; `gone` has no tunnel.', LISTED_STATES),
+  name: text('The name that the agent enrolled with or announced, or its address if it has none.'),
+  tenant_id: text("The agent's tenant; empty if it has none."),
+  state: word('`pending` means awaiting approval; `gone` means that the agent has no tunnel.', LISTED_STATES),
   enrollment: optional(enrollment),
-  duplicated: flag('Whether its key pair has tunnels from several machines at once.'),
-  last_seen: optional(time('When it had a tunnel last; missing if it never had one.')),
-  version: text('Its version; empty while unknown, as are `platform` and `address`.'),
-  platform: text('Operating system and processor.'),
-  address: text('The IP address of its newest tunnel, as the node sees it.'),
-  labels: table('Its own labels, and those of its join key, which override them.', text('')),
-  rtt_ms: optional(number('The shortest round trip time of its tunnels.')),
-  endpoints: list('The endpoints that it serves, or served last; at most 100.', text('')),
-  endpoint_tenant_id: text('The tenant of these endpoints; empty where tenants share them.'),
-  tunnels: integer('Its tunnels on all nodes.'),
-  nodes: list('The nodes that they lead to.', text('')),
+  duplicated: flag("Whether the agent's key pair is connected from several machines at once."),
+  last_seen: optional(time('When the agent last had a tunnel. Omitted if it has never connected.')),
+  version: text("The agent's version. Empty if unknown, as are `platform` and `address`."),
+  platform: text('The operating system and CPU architecture.'),
+  address: text("The IP address of the agent's newest tunnel, as seen by the node."),
+  labels: table("The agent's own labels merged with those of its join key, which take precedence.", text('')),
+  rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
+  endpoints: list('The endpoints that the agent serves or last served (at most 100).', text('')),
+  endpoint_tenant_id: text('The tenant of these endpoints; empty if tenants share endpoints.'),
+  tunnels: integer('The number of tunnels that the agent has, across all nodes.'),
+  nodes: list('The nodes that the agent is connected to.', text('')),
 }
 
-const missingNodes = list('Nodes that did not respond: their part is missing or old.', missingNode)
+const missingNodes = list('Nodes that did not respond. Their data is missing or stale.', missingNode)
 
-const agent = object('ListedAgent', 'An agent or SDK program, online or not.', summary)
+const agent = object('ListedAgent', 'An agent or SDK program, online or offline.', summary)
 
-const agents = object('Agents', 'Some of the agents of the cluster.', {
+const agents = object('Agents', "A page of the cluster's agents.", {
   agents: list('The agents.', agent),
-  total: integer('How many agents match.'),
-  counts: object('AgentCounts', 'How many agents of each state match, apart from `state`.', {
+  total: integer('The number of matching agents.'),
+  counts: object('AgentCounts', 'The number of matching agents in each state, ignoring the `state` filter.', {
     online: integer(''),
     gone: integer(''),
     pending: integer(''),
     removed: integer(''),
   }),
-  next: optional(text('The `cursor` of the following agents; missing at the end.')),
+  next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   missing_nodes: missingNodes,
 })
 
-const agentDetail = object('AgentDetail', 'One agent.', { ...summary, missing_nodes: missingNodes })
+const agentDetail = object('AgentDetail', 'The details of one agent.', { ...summary, missing_nodes: missingNodes })
 
 export type ListedAgentDocument = ValueOf<typeof agent>
 export type AgentsDocument = ValueOf<typeof agents>
@@ -79,7 +80,7 @@ export type AgentDetailDocument = ValueOf<typeof agentDetail>
 const STATES = [...LISTED_STATES, 'all'] as const
 const ORDERS = ['name', 'recent', 'silent'] as const
 
-/** Which agents are asked for. */
+/** The filters and paging options of an agent search. */
 export interface AgentSearch {
   readonly q?: string | undefined
   readonly tenant?: string | undefined
@@ -91,7 +92,7 @@ export interface AgentSearch {
 
 export interface AgentSource {
   search(search: AgentSearch): Promise<AgentsDocument>
-  /** The first of these agents (`listedId`) that there is. */
+  /** Returns the first agent that exists among the given `listedId` keys. */
   get(ids: readonly string[]): Promise<AgentDetailDocument | undefined>
 }
 
@@ -100,23 +101,25 @@ const listAgents = operation({
   method: 'GET',
   path: '/agents',
   scope: 'read',
-  summary: 'The agents of the cluster, also those that are gone, wait for approval or are removed.',
+  summary: "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
-    'An enrolled agent stays until it is cleared. Agents with ordinary tokens are listed by the ' +
-    'name that they announce, and stay for `admin.remember_gone` after they went.',
+    'An enrolled agent is listed until it is cleared. Agents with ordinary tokens are listed ' +
+      'under the name that they announce, and remain for `admin.remember_gone` after they ' +
+      'disconnect.',
   query: {
     q: optional(
       mayBeEmpty(
         text(
-          'Words, in any case. Each is part of the name, tenant, state, version, platform or ' +
-            'address, of a label (`region=eu`) or of an endpoint. `duplicated` finds copies.',
+          'Case-insensitive search terms. Each must occur in the name, tenant, state, ' +
+            'version, platform, address, a label (`region=eu`) or an endpoint. `duplicated` ' +
+            'finds cloned agents.',
           { maxLength: 256 },
         ),
       ),
     ),
     tenant: optional(mayBeEmpty(text('Only agents of this tenant.'))),
     state: word('Only agents in this state.', STATES, 'all'),
-    sort: word('`recent`: last seen first; `silent`: longest unseen first.', ORDERS, 'name'),
+    sort: word('`recent`: most recently seen first; `silent`: least recently seen first.', ORDERS, 'name'),
     limit: pageLimit,
     cursor: pageCursor,
   },
@@ -129,12 +132,12 @@ const getAgent = operation({
   method: 'GET',
   path: '/agents/{name}',
   scope: 'read',
-  summary: 'One agent.',
+  summary: 'Returns one agent.',
   params: { name: text('The name of the agent.', { maxLength: 255 }) },
   query: {
-    tenant: mayBeEmpty(text('Its tenant.', { default: '' })),
+    tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })),
     enrolled: optional(
-      flag('Which one, if an agent with an ordinary token has the name of an enrolled one.'),
+      flag('Selects the enrolled or the non-enrolled agent if both have this name.'),
     ),
   },
   response: agentDetail,

@@ -76,7 +76,7 @@ function tunnel(name: string, { endpoint = name, labels = {}, isEnrolled = false
   }
 }
 
-test('AgentTable: an agent that went keeps all its last endpoints, for a while', async () => {
+test('AgentTable: a disconnected agent stays listed for a while with all the endpoints it last served', async () => {
   const { workers, find } = startNode()
   workers[0].opened(tunnel('vm', { endpoint: 'long-ago' }))()
   const ends = ['a', 'b', 'c'].map((endpoint, i) =>
@@ -93,7 +93,7 @@ test('AgentTable: an agent that went keeps all its last endpoints, for a while',
   expect(await shown()).toEqual([])
 })
 
-test('AgentTable: the agents of a worker that died were seen until its last response', async () => {
+test("AgentTable: the agents of a crashed worker count as last seen at the worker's last response", async () => {
   const { workers, find } = startNode()
   workers[1].opened(tunnel('vm'))
   pass(MINUTE_MS)
@@ -104,7 +104,7 @@ test('AgentTable: the agents of a worker that died were seen until its last resp
   expect([row.state, row.past.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
 })
 
-test('AgentTable: no agent can claim the name or the labels of an enrolled one', async () => {
+test("AgentTable: an agent cannot impersonate an enrolled agent's name or labels", async () => {
   const { workers, enroll, find } = startNode()
   enroll('pump', { labels: { site: 'a' } })
   workers[0].opened(tunnel('pump', { labels: { site: 'x' } }))
@@ -115,7 +115,7 @@ test('AgentTable: no agent can claim the name or the labels of an enrolled one',
   expect(await find({ q: 'site=b' })).toMatchObject({ total: 0 })
 })
 
-test('findAgents: each word is part of some fact, and states are counted apart', async () => {
+test('findAgents: every search term must match some field, and each state is counted separately', async () => {
   const { workers, enroll, find } = startNode()
   enroll('acme/new', { state: 'pending', labels: { region: 'EU' } })
   workers[0].opened(tunnel('Vm', { endpoint: 'shop', labels: { region: 'eu' } }))
@@ -134,7 +134,7 @@ test('findAgents: each word is part of some fact, and states are counted apart',
   })
 })
 
-test('findAgents: pages hold each agent once, in order, across slices and feed pages', async () => {
+test('findAgents: paging returns each agent once and in order, across scan batches and feed pages', async () => {
   const { workers, find } = startNode()
   const names = Array.from({ length: 6_000 }, (_, i) => `vm-${(i * 7_919) % 6_000}`)
   for (const [i, name] of names.entries()) workers[i % 2].opened(tunnel(name))
@@ -148,7 +148,7 @@ test('findAgents: pages hold each agent once, in order, across slices and feed p
   expect(read).toEqual(names.map((_, i) => `vm-${i}`))
 })
 
-test('OwnAgents: a reader loses no agent when a feed drops those that left', async () => {
+test('LocalAgents: a reader misses no agent when a feed drops its disconnected agents', async () => {
   const { workers, find } = startNode()
   workers[0].opened(tunnel('stays'))
   const leave = workers[0].opened(tunnel('leaves'))
@@ -162,7 +162,7 @@ test('OwnAgents: a reader loses no agent when a feed drops those that left', asy
   ])
 })
 
-test('LastSeenSaver: reconnects cost no write; a stay and a departure cost one each', async () => {
+test('LastSeenSaver: writes once for an online agent and once for a disconnect, but not for reconnects', async () => {
   const { workers, enroll, save, saved, writes } = startNode()
   enroll('pump')
   enroll('never-seen')
@@ -191,7 +191,7 @@ test('LastSeenSaver: reconnects cost no write; a stay and a departure cost one e
   expect(saved.get('pump')).toMatchObject({ atMs: goneAtMs, address: '2001:db8::7' })
 })
 
-test('LastSeenSaver: a fleet is written 500 at a time', async () => {
+test('LastSeenSaver: saves a large fleet in batches of 500', async () => {
   const { workers, enroll, save, writes } = startNode()
   for (let i = 0; i < 501; i++) {
     enroll(`pump-${i}`)
@@ -201,7 +201,7 @@ test('LastSeenSaver: a fleet is written 500 at a time', async () => {
   expect(writes.map(({ length }) => length)).toEqual([500, 1])
 })
 
-test('AgentTable: a name that enrolls again inherits nothing from its past', async () => {
+test('AgentTable: a re-enrolled name inherits nothing from the previous agent', async () => {
   const { workers, enroll, find, save } = startNode()
   enroll('pump')
   workers[0].opened(tunnel('pump', { isEnrolled: true }))()
@@ -211,7 +211,7 @@ test('AgentTable: a name that enrolls again inherits nothing from its past', asy
   expect((await find()).items[0].lastSeen).toBeUndefined()
 })
 
-test('AgentTable: an endpoint leads to the agents that have it now', async () => {
+test('AgentTable: the endpoint index returns the agents that currently serve an endpoint', async () => {
   const { workers, agents, find } = startNode()
   const owners = async (endpoint: string) => {
     await find()

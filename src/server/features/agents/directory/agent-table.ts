@@ -12,14 +12,14 @@ import {
 } from './last-seen.ts'
 import { SEVERAL_MACHINES, soleMachine } from './machines.ts'
 
-/** One process of the cluster, as the source of a feed of changes (own-agents.ts). */
+/** The change feed of one process in the cluster (local-agents.ts). */
 export interface Feed {
   readonly nodeId: string
-  /** When the process last responded. Its agents count as seen until then. */
+  /** When the process last responded. Its agents count as seen at that time. */
   readAtMs: number
 }
 
-/** The tunnels of an agent at one process. */
+/** An agent's tunnels to one process. */
 interface Presence {
   readonly feed: Feed
   readonly tunnels: number
@@ -31,34 +31,34 @@ export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
 
 export type ListedState = (typeof LISTED_STATES)[number]
 
-/** How many agents with ordinary tokens are remembered after they have disconnected. */
+/** The maximum number of disconnected agents with ordinary tokens to remember. */
 const GONE_MAX = 20_000
 
-/** How many rows are scanned in one turn of the event loop. They take a few milliseconds. */
+/** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
 const SLICE = 5_000
 
 const NOWHERE: readonly Presence[] = []
 
-/** All that a node knows of one agent. */
+/** Everything that a node knows about one agent. */
 export class AgentRow {
-  /** The `listedId`. */
+  /** The agent's `listedId`. */
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
   enrolled: AgentRecord | undefined
-  /** The record of another key pair that asks for the name. */
+  /** The record of a different key pair that is requesting this name. */
   candidate: AgentRecord | undefined
-  /** One entry for each process at which the agent has tunnels; empty while it is offline. */
+  /** One entry per process to which the agent has tunnels. Empty while the agent is offline. */
   present = NOWHERE
-  /** What is known from tunnels that have ended, or from the LAST_SEEN record. */
+  /** The last known state, from closed tunnels or from the LAST_SEEN record. */
   past: LastSeen | undefined
-  /** `atMs` of the LAST_SEEN record; 0 without one. */
+  /** `atMs` of the LAST_SEEN record, or 0 if there is none. */
   savedAtMs = 0
-  /** Whether its key pair has tunnels from several machines at once. */
+  /** Whether the agent's key pair is connected from several machines at once. */
   isDuplicated = false
   /** A copy of `lastSeen.listeners`, by which the row is indexed. */
   listeners: readonly string[] = []
-  /** The text that a search matches, in lower case. `labelText` has only the labels. */
+  /** The lowercase text that searches match against. `labelText` contains only the labels. */
   text = ''
   labelText = ''
 
@@ -69,13 +69,18 @@ export class AgentRow {
     this.isEnrolled = isEnrolled
   }
 
-  /** A candidate never hides the enrolled agent while that is at work. */
+  /**
+   * The record to display. A candidate never hides the enrolled agent while that agent is online.
+   */
   get record(): AgentRecord | undefined {
     const { enrolled, candidate } = this
     return this.present.length > 0 ? (enrolled ?? candidate) : (candidate ?? enrolled)
   }
 
-  /** An enrolled agent is listed only with its record. Its tunnels may come sooner or end later. */
+  /**
+   * An enrolled agent is listed only while it has a record. Its tunnels may be reported before the
+   * record arrives or after it is deleted.
+   */
   get isListed(): boolean {
     return !this.isEnrolled || this.record !== undefined
   }
@@ -86,14 +91,20 @@ export class AgentRow {
     return this.present.length > 0 ? 'online' : 'gone'
   }
 
-  /** The open tunnels, merged; without any, `past`. Undefined if the agent never had a tunnel. */
+  /**
+   * The merged state of the open tunnels, or `lastKnown` if there are none. Undefined if the agent
+   * has never connected.
+   */
   get lastSeen(): LastSeen | undefined {
     let all: LastSeen | undefined
     for (const { lastSeen } of this.present) all = mergeLastSeen(all, lastSeen, Infinity)
     return all ?? this.past
   }
 
-  /** The labels of the join key and of these listeners, as `region=eu`. The join key's win. */
+  /**
+   * Returns the labels of the join key and of the given listeners, formatted as `region=eu`. The
+   * join key's labels take precedence.
+   */
   labelsOf(listeners: readonly string[]): string[] {
     const given = this.record?.labels ?? {}
     const labels = new Set(labelTexts(given))
@@ -106,13 +117,13 @@ export class AgentRow {
     return [...labels]
   }
 
-  /** Merges `lastSeen` into `past`, unless it dates from before the agent's enrollment. */
+  /** Merges `lastSeen` into `lastKnown`, unless it predates the agent's enrollment. */
   addPast(lastSeen: LastSeen): void {
     if (lastSeen.atMs < (this.record?.enrolledAtMs ?? 0)) return
     this.past = mergeLastSeen(this.past, lastSeen, MERGE_WINDOW_MS)
   }
 
-  /** Computes `listeners`, `text` and `labelText` again. */
+  /** Recomputes `listeners`, `searchText` and `labelText`. */
   updateSearchText(): void {
     const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
     const { name } = splitListedId(this.id)
@@ -125,17 +136,20 @@ export class AgentRow {
 }
 
 /**
- * The agents of the whole cluster, in the memory of each node. A row has two sources:
+ * An in-memory table of all agents in the cluster, kept on every node. Each row has two sources:
  *
- *     the feeds of all processes ───▶ present, past ─┐
- *     records: AGENT, LAST_SEEN ────▶ record, past ──┴─▶ AgentRow
+ *     the feeds of all processes ───▶ presences, lastKnown ─┐
+ *     records: AGENT, LAST_SEEN ────▶ record, lastKnown ────┴─▶ AgentRow
  *
- * An enrolled agent stays as long as its record. An agent with an ordinary token has no record: it
- * stays for a limited time after its last tunnel, and a stop of all nodes forgets it.
+ * An enrolled agent is kept as long as its record exists. An agent with an ordinary token has no
+ * record: it is kept for a limited time after its last tunnel closes, and is lost if all nodes
+ * stop.
  */
 export class AgentTable {
   readonly byEndpoint = new EndpointIndex()
-  /** The enrolled agents that may be copied; the DuplicateDetector decides. */
+  /**
+   * Enrolled agents that may have been cloned. The DuplicateDetector confirms or rules this out.
+   */
   readonly onSeveralMachines = new Set<AgentRow>()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
@@ -156,7 +170,10 @@ export class AgentTable {
     return row?.isListed === true ? row : undefined
   }
 
-  /** Yields all listed rows. The event loop runs between two slices, so that requests go on. */
+  /**
+   * Yields all listed rows in batches, yielding to the event loop in between so that requests are
+   * not blocked.
+   */
   async *slices(): AsyncGenerator<readonly AgentRow[]> {
     let slice: AgentRow[] = []
     for (const row of this.rows.values()) {
@@ -176,8 +193,8 @@ export class AgentTable {
     candidate?: AgentRecord,
   ): void {
     const row = this.rowOf(listedId({ ...name, isEnrolled: true }))
-    // At the start both records are loaded before either is reported, so the second report is a
-    // repeat.
+    // At startup both records are loaded before either is reported, so the second notification is
+    // redundant.
     const isSame = row.enrolled === record && row.candidate === candidate
     if (record !== undefined && isSame && row.savedAtMs === saved?.atMs) return
     row.enrolled = record
@@ -188,7 +205,7 @@ export class AgentTable {
     this.reindex(row)
   }
 
-  /** Applies one change of a feed. */
+  /** Applies one entry from a feed. */
   changed(feed: Feed, change: Omit<AgentChange, 'serial'>): void {
     const { id, tunnels, sighting: lastSeen, machine } = change
     const row = this.rowOf(id)
@@ -209,7 +226,10 @@ export class AgentTable {
     this.reindex(row)
   }
 
-  /** Ends all tunnels of a feed, because its process has ended or its node is unreachable. */
+  /**
+   * Marks all of a feed's tunnels as closed, because its process has exited or its node is
+   * unreachable.
+   */
   feedEnded(feed: Feed): void {
     for (const { id, present } of this.rows.values()) {
       const seen = present.find((presence) => presence.feed === feed)?.lastSeen
@@ -231,7 +251,7 @@ export class AgentTable {
     return row
   }
 
-  /** Follows each change of a row: updates the indexes, and drops the row if nothing keeps it. */
+  /** Updates the indexes after a row has changed, and drops the row if it is no longer needed. */
   private reindex(row: AgentRow): void {
     this.unindex(row)
     row.updateSearchText()
@@ -254,7 +274,9 @@ export class AgentTable {
   }
 }
 
-/** The agents of each endpoint. Most endpoints have one, which is stored without a Set. */
+/**
+ * Indexes agents by endpoint. Most endpoints have a single agent, which is stored without a Set.
+ */
 class EndpointIndex {
   private readonly rows = new Map<string, AgentRow | Set<AgentRow>>()
 

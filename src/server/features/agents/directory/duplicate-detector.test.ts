@@ -70,7 +70,7 @@ test.each([
   }
 })
 
-test('DuplicateDetector: a copy counts from the renewal that names it until it goes', async () => {
+test('DuplicateDetector: marks a clone from the token renewal that identifies its machine until it disconnects', async () => {
   const { open, round, raised } = cluster(2)
   const first = tunnelOf({ machine: undefined })
   open(0, first)

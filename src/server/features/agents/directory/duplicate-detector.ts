@@ -8,33 +8,39 @@ import type { AgentRow, AgentTable } from './agent-table.ts'
 import { splitListedId } from './last-seen.ts'
 import { areApart, type MachineSpan } from './machines.ts'
 
-/** Asks each process of a node for the machines of these agents (`listedId`). */
+/**
+ * RPC that asks each process of a node which machines the given agents (`listedId`) connect from.
+ */
 export const MACHINES_CALL = defineCall<readonly unknown[], readonly MachineSpan[]>({
   name: 'agents.machines',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),
   merge: (results) => results.flat(),
 })
 
-/** Two machines must be alive together for so long. A successor may start a little early. */
+/**
+ * How long two machines must be active at the same time to count as duplicates. This allows a
+ * replacement machine to start a little early.
+ */
 const TOGETHER_MS = 15_000
 
-/** How many agents one call asks about. */
+/** The number of agents per RPC. */
 const BATCH = 100
 const REPORTED_MAX = 10_000
 
 /**
- * Notices that one key pair runs on several machines, as happens when a disk image is copied. It
- * refuses nobody.
+ * Detects when one key pair is used on several machines, as happens when a disk image is cloned. It
+ * only reports this and never rejects an agent.
  *
- * The feeds show which agents have tunnels from several machines. That is no proof yet: after a
- * reboot or a change of address, a dead tunnel stays open for a while. So the detector asks when
- * each machine connected, and when it last sent a byte. Only a copy makes these spans overlap.
+ * The feeds show which agents have tunnels from several machines, but that is not proof: after a
+ * reboot or an address change, a dead tunnel stays open for a while. So the detector asks when each
+ * machine connected and when it last sent data. These time spans overlap only for a clone.
  *
- *     reboot   A ├────────┤ · · · ·          copy   A ├──────────────────┤
+ *     reboot   A ├────────┤ · · · ·          clone  A ├──────────────────┤
  *              B              ├───────┤             B        ├───────────┤
  *
- * The spans are measured back from the moment of the call, so the nodes' clocks need not agree.
- * Every node decides by itself, for its own list of agents. One of them reports.
+ * The spans are relative to the time of the RPC, so clock skew between nodes does not matter. Every
+ * node runs the detection independently for its own agent table, but only one node reports the
+ * result.
  */
 export class DuplicateDetector {
   private readonly node: Pick<NodeServices, 'calls' | 'events' | 'logger'>
@@ -47,7 +53,10 @@ export class DuplicateDetector {
     this.agents = agents
   }
 
-  /** Marks the copied agents in the table, and with `reports` emits their events. Never rejects. */
+  /**
+   * Marks duplicated agents in the table, and emits events for them if `shouldReport` is set. Never
+   * rejects.
+   */
   async check(nodeIds: readonly string[], reports: boolean): Promise<void> {
     const suspects = [...this.agents.onSeveralMachines]
     for (let at = 0; at < suspects.length; at += BATCH) {
@@ -55,7 +64,7 @@ export class DuplicateDetector {
       const ids = rows.map(({ id }) => id)
       const spans = (await gather(this.node.calls, nodeIds, MACHINES_CALL, ids)).results.flat()
       for (const row of rows) {
-        // A known copy stays one while its tunnels move to other nodes.
+        // A known duplicate stays marked while its tunnels move to other nodes.
         const togetherMs = row.isDuplicated ? Number.NEGATIVE_INFINITY : TOGETHER_MS
         const own = spans.filter(({ id }) => id === row.id)
         const pair = pairOf(own, togetherMs)
@@ -80,7 +89,7 @@ export class DuplicateDetector {
 
 type Pair = readonly [older: MachineSpan, newer: MachineSpan]
 
-/** Two machines that were alive together for at least so long. */
+/** Finds two machines that were active at the same time for at least `overlapMs`. */
 function pairOf(spans: readonly MachineSpan[], togetherMs: number): Pair | undefined {
   const byAge = spans.toSorted((a, b) => b.openForMs - a.openForMs)
   for (const [index, older] of byAge.entries()) {

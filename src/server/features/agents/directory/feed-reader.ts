@@ -7,31 +7,34 @@ import type { AgentTable, Feed } from './agent-table.ts'
 import type { FeedPage, FeedCursors } from './own-agents.ts'
 import { LAST_SEEN } from './last-seen.ts'
 
-/** Asks each process of a node for the changes of its agents. */
+/** RPC that fetches the agent changes from each process of a node. */
 export const CHANGES_CALL = defineCall<FeedCursors, readonly FeedPage[]>({
   name: 'agents.changes',
   parse: (cursors) => (isObject(cursors) ? cursors : undefined),
   merge: (results) => results.flat(),
 })
 
-/** The most pages that one read takes from a node, so that it ends even if changes never stop. */
+/**
+ * The maximum number of pages per read from one node, so that the read finishes even if changes
+ * keep coming.
+ */
 const PAGES_MAX = 1_000
 
 interface NodeFeeds {
   readonly nodeId: string
   readonly feeds: Map<string, Feed & { serial: number }>
-  /** The read that is in progress. */
+  /** The read in flight, if any. */
   reading: Promise<void> | undefined
   /** Why the node's feeds are not up to date; undefined if they are. */
   error: string | undefined
 }
 
 /**
- * Reads the feeds of all processes of the cluster (own-agents.ts) into the AgentTable.
+ * Reads the feeds of all processes in the cluster (local-agents.ts) into the AgentTable.
  *
- * Each response of a node has a page for each of its feeds. A feed that is missing from it has
- * ended, because its process died or started a new feed. The feeds of an unreachable node end, too;
- * when the node returns, they are read again from the start.
+ * Each response from a node has one page per feed. A feed that is missing from the response has
+ * closed, because its process died or started a new feed. The feeds of an unreachable node are
+ * closed too, and are read again from the start when the node comes back.
  */
 export class FeedReader {
   private readonly cluster: ClusterTable
@@ -50,7 +53,10 @@ export class FeedReader {
     return [...this.nodes].flatMap(([id, { error }]) => (error === undefined ? [] : { id, error }))
   }
 
-  /** Reads what has changed on all nodes. Concurrent calls share a node's read. Never rejects. */
+  /**
+   * Reads the changes from all nodes. Concurrent calls share each node's in-flight read. Never
+   * rejects.
+   */
   async read(): Promise<void> {
     const ids = reachableIds(this.cluster)
     for (const [id, node] of this.nodes) {
@@ -82,12 +88,13 @@ export class FeedReader {
       const pages = await this.calls.call(nodeId, CHANGES_CALL, cursors)
       for (const page of pages) this.take(node, page)
       if (pages.some(({ hasMore }) => hasMore)) {
-        // A node's call to itself does no I/O, so this loop would otherwise block the event loop.
+        // An RPC to the local node does no I/O, so without this the loop would block the event
+        // loop.
         await new Promise(setImmediate)
         continue
       }
-      // Old feeds end only after all pages are read. Otherwise an agent that is also in the feed's
-      // successor would appear offline in between.
+      // Close old feeds only after all pages have been read. Otherwise an agent that is also in the
+      // replacement feed would briefly appear offline.
       for (const [id, feed] of feeds) {
         if (pages.some(({ feedId }) => feedId === id)) continue
         this.agents.feedEnded(feed)

@@ -4,16 +4,16 @@ import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
 import { LAST_SEEN, type LastSeen, takeFitting, splitListedId } from './last-seen.ts'
 
-/** The limits of one write. The bytes stay far below the limit of a call between nodes. */
+/** The limits for one write. The byte limit is far below the RPC size limit. */
 const BATCH = 500
 const BATCH_BYTES = 1024 * 1024
 
-/** An agent is saved once it has been offline for this long, so a reconnect costs no write. */
+/** An offline agent is saved only after this delay, so that a quick reconnect causes no write. */
 const GONE_MS = 60_000
 
 /**
- * An online agent is saved again every ten minutes. With more than 3,000 agents the interval grows,
- * so that the cluster saves five a second on average.
+ * An online agent's record is refreshed every ten minutes. Above 3,000 agents the interval grows,
+ * so that the cluster averages five saves per second.
  */
 const REFRESH_MS = 600_000
 const REFRESH_EACH_MS = 200
@@ -21,11 +21,11 @@ const REFRESH_EACH_MS = 200
 type Change = readonly [key: string, Replacement<LastSeen>]
 
 /**
- * Writes the LAST_SEEN records of enrolled agents, so that the list survives a stop of all nodes.
- * After a crash of all nodes, the time of an agent that was online is that of its last refresh.
+ * Writes the LAST_SEEN records of enrolled agents, so that the agent list survives a restart of all
+ * nodes. If all nodes crash, an agent that was online shows the time of its last refresh.
  */
 export class LastSeenSaver {
-  /** The keys of LAST_SEEN records whose agents were cleared. The next save deletes them. */
+  /** The keys of LAST_SEEN records whose agents have been cleared. The next save deletes them. */
   readonly orphans = new Set<string>()
   private readonly agents: AgentTable
   private readonly records: Pick<RecordStore, 'putAll'>
@@ -36,9 +36,8 @@ export class LastSeenSaver {
   }
 
   /**
-   * Writes one batch, beginning with the agents whose records are oldest, and resolves with whether
-   * more are due. It skips agents that went offline less than `goneMs` ago. Rejects like
-   * `RecordStore.putAll`.
+   * Writes one batch, oldest records first, and returns whether more are due. Skips agents that
+   * went offline less than `goneMs` ago. Rejects if `RecordStore.putAll` does.
    */
   async save(nowMs: number, goneMs = GONE_MS): Promise<boolean> {
     const refreshMs = Math.max(REFRESH_MS, this.agents.size * REFRESH_EACH_MS)
@@ -55,8 +54,8 @@ export class LastSeenSaver {
       due = [...due, ...more].sort((a, b) => a.savedAtMs - b.savedAtMs).slice(0, BATCH)
     }
     const deletions = Array.from(this.orphans, (key): Change => [key, {}])
-    // Deletions get a batch of their own. When the kind's budget is full, a batch with a new record
-    // is refused as a whole, and the deletions that would make room would be refused with it.
+    // Deletions go in a separate batch. When the record kind is at its limit, a batch that contains
+    // a new record is rejected as a whole, including the deletions that would have made room.
     const changes = deletions.length > 0 ? deletions : due.flatMap((row) => changeOf(row, nowMs))
     const batch = takeFitting(changes.slice(0, BATCH), BATCH_BYTES)
     if (batch.length > 0) await this.records.putAll(LAST_SEEN, batch)

@@ -5,18 +5,18 @@ import type { AgentName } from '../agent-record.ts'
 /** When an agent was last seen, and what its tunnels announced at that time. */
 export interface LastSeen {
   /**
-   * For ended tunnels, when the last one ended. For open ones, a feed has the time at which the
-   * newest one opened, and a record has the time of the save.
+   * For closed tunnels, when the last one closed. For open tunnels, a feed holds the time when the
+   * newest one opened, and a record holds the time when it was saved.
    */
   readonly atMs: number
   readonly version: string
   readonly platform: string
-  /** The IP address, without the port, which differs for each tunnel. */
+  /** The IP address. The port is omitted because it differs for each tunnel. */
   readonly address: string
   /**
-   * One text for each listener: the endpoint, then a line for each of its labels, as in
-   * `shop⏎region=eu`. Labels belong to the listener, because several programs on one host share a
-   * name but may have different labels.
+   * One string per listener: the endpoint, followed by one line per label, as in `shop⏎region=eu`.
+   * Labels are stored per listener, because several programs on one host share a name but may have
+   * different labels.
    */
   readonly listeners: readonly string[]
 }
@@ -27,8 +27,9 @@ const LISTENERS_MAX = 100
 const LISTENERS_BYTES_MAX = 24 * 1024
 
 /**
- * Tunnels that end within this time of each other count as ending together. So an offline agent is
- * listed with all the endpoints that it served last, not only with that of its last tunnel.
+ * Tunnels that close within this window are treated as closing together. An offline agent is
+ * therefore listed with all the endpoints that it last served, not just the endpoint of its last
+ * tunnel.
  */
 export const MERGE_WINDOW_MS = 60_000
 
@@ -41,7 +42,7 @@ const parseShape = shaped({
 })
 
 /**
- * When each enrolled agent was last seen, by `agentKey`. This is a record of its own, so that its
+ * When each enrolled agent was last seen, keyed by `agentKey`. It is a separate record so that its
  * frequent writes can never overwrite an approval or a removal in the AGENT record.
  */
 export const LAST_SEEN = defineRecordKind<LastSeen>({
@@ -56,14 +57,16 @@ export const LAST_SEEN = defineRecordKind<LastSeen>({
 })
 
 /**
- * The identity of a listed agent. An agent with an ordinary token can announce any name, even that
- * of an enrolled agent, so `isEnrolled` is a part of the identity.
+ * The identity of a listed agent. An agent with an ordinary token can announce any name, even an
+ * enrolled agent's, so `isEnrolled` is part of the identity.
  */
 interface ListedName extends AgentName {
   readonly isEnrolled: boolean
 }
 
-/** The key of a listed agent. Keys sort by name. No part contains a control character. */
+/**
+ * Returns the key of a listed agent. Keys sort by name. No part may contain a control character.
+ */
 export function listedId({ name, tenantId, isEnrolled }: ListedName): string {
   return [name, tenantId, isEnrolled ? 'enrolled' : 'other'].join('\n')
 }
@@ -73,7 +76,10 @@ export function splitListedId(id: string): ListedName {
   return { name, tenantId, isEnrolled: kind === 'enrolled' }
 }
 
-/** Returns the later of the two, with the listeners of both if they are within `withinMs`. */
+/**
+ * Returns the later of two entries. If they are at most `withinMs` apart, their listeners are
+ * merged.
+ */
 export function mergeLastSeen(
   one: LastSeen | undefined,
   other: LastSeen,
@@ -86,7 +92,7 @@ export function mergeLastSeen(
   return { ...later, listeners: listenerList([...earlier.listeners, ...later.listeners]) }
 }
 
-/** Sorts listeners, removes duplicates, and cuts the list so that it fits in a record. */
+/** Sorts and deduplicates listeners, and truncates the list to fit in a record. */
 export function listenerList(listeners: Iterable<string>): string[] {
   let bytes = 0
   const first = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
@@ -106,12 +112,15 @@ export function claimedLabels(listener: string): string[] {
   return listener.split('\n').slice(1)
 }
 
-/** The labels in the form that people write and search for: `region=eu`. */
+/** Formats labels the way users write and search for them: `region=eu`. */
 export function labelTexts(labels: Labels): string[] {
   return Object.entries(labels).map(([key, value]) => `${key}=${value}`)
 }
 
-/** The first items whose JSON fits in `bytesMax`. The very first is taken whatever its size. */
+/**
+ * Returns the leading items whose JSON fits in `bytesMax`. Always includes the first item, whatever
+ * its size.
+ */
 export function takeFitting<Item>(items: Iterable<Item>, bytesMax: number): Item[] {
   const taken: Item[] = []
   let bytes = 0

@@ -1,37 +1,41 @@
-/** For how long a machine has shown one process that it is alive. It is sent between nodes. */
+/** The time span during which one process has seen a machine active. Sent between nodes. */
 export interface MachineSpan {
-  /** The `listedId` of the agent. */
+  /** The agent's `listedId`. */
   readonly id: string
-  /** See `machineOf`. */
+  /** See `getMachineId`. */
   readonly machine: string
   readonly address: string
-  /** The time since its oldest tunnel opened. */
+  /** The time since the machine's oldest tunnel opened. */
   readonly openForMs: number
-  /** The time since its last byte. */
+  /** The time since the machine last sent data. */
   readonly quietForMs: number
 }
 
-/** In a feed: the tunnels of an agent at this one process come from several machines. */
+/** A feed's `machine` value when an agent's tunnels to one process come from several machines. */
 export const SEVERAL_MACHINES = '*'
 
 /**
- * Where a tunnel comes from: the id that the agent sent for its token, or else its address. The id
- * is better, because one machine can have several addresses. Undefined for an ordinary token, and
- * for one from a node of 0.3.0, which does not say whether the agent sent an id.
+ * Identifies the machine behind a tunnel: the ID that the agent sent with its token request, or
+ * else its address. The ID is preferred, because one machine can have several addresses. Returns
+ * undefined for an ordinary token, and for a token issued by a 0.3.0 node, which does not say
+ * whether the agent sent an ID.
  */
 export function machineOf(claimed: string | undefined, address: string): string | undefined {
   return claimed === '' ? `at ${address}` : claimed
 }
 
 /**
- * Whether these are two machines. Agents add the part after `--` for their folder. Those of 0.3.0
- * do not, and may run beside a newer one during an upgrade.
+ * Whether two IDs refer to different machines. Agents append `--` and a suffix for their directory.
+ * 0.3.0 agents do not, and may run alongside a newer agent during an upgrade.
  */
 export function areApart(one: string, other: string): boolean {
   return one !== other && !one.startsWith(`${other}--`) && !other.startsWith(`${one}--`)
 }
 
-/** The one machine in the list, or SEVERAL_MACHINES; undefined if none is known. */
+/**
+ * Returns the single machine in the list, SEVERAL_MACHINES if they differ, or undefined if none is
+ * known.
+ */
 export function soleMachine(machines: readonly (string | undefined)[]): string | undefined {
   const known = machines.filter((machine) => machine !== undefined)
   return known.every((machine) => machine === known[0]) ? known[0] : SEVERAL_MACHINES

@@ -14,60 +14,67 @@ import {
 } from './last-seen.ts'
 import { machineOf, type MachineSpan, soleMachine } from './machines.ts'
 
-/** One entry of a feed: the current state of an agent at one process. It is sent between nodes. */
+/** One feed entry: the current state of an agent on one process. Sent between nodes. */
 export interface AgentChange {
-  /** The `listedId`. */
+  /** The agent's `listedId`. */
   readonly id: string
   readonly serial: number
   /** 0 if the agent has disconnected from this process. */
   readonly tunnels: number
-  /** The member has this name because nodes of 0.3.0 read it. */
+  /** The last-seen state. The property keeps this name for compatibility with 0.3.0 nodes. */
   readonly sighting: LastSeen
-  /** The `soleMachine` of its tunnels. */
+  /** The result of `summarizeMachines` for the agent's tunnels. */
   readonly machine?: string | undefined
 }
 
-/** The changes of one process after the reader's cursor. */
+/** The changes on one process since the reader's cursor. */
 export interface FeedPage {
   readonly feedId: string
   readonly changes: readonly AgentChange[]
   readonly hasMore: boolean
 }
 
-/** The last serial that a reader has received, by feed id. */
+/** The last serial number that a reader has received, by feed ID. */
 export type FeedCursors = Readonly<Record<string, unknown>>
 
 interface Entry {
   readonly tunnels: Set<Tunnel>
   serial: number
-  /** What the tunnels that ended last had announced. */
+  /** What the most recently closed tunnels had announced. */
   ended: LastSeen | undefined
 }
 
-/** How many disconnected agents a feed keeps, so that its readers learn that they have left. */
+/**
+ * The maximum number of disconnected agents that a feed retains so that readers learn of the
+ * disconnects.
+ */
 const LEFT_MAX = 20_000
 
-/** How many machines of one agent a process names. Two are enough to show a copy. */
+/**
+ * The maximum number of machines that a process reports per agent. Two are enough to detect a
+ * clone.
+ */
 const MACHINES_MAX = 8
 
 /**
- * The agents of this process, as a feed of changes that every node reads. Each change gets the next
- * serial, and a reader asks for the changes after the last serial that it has. The feed keeps only
- * the latest change of each agent, so frequent reconnects do not make it longer.
+ * Publishes the agents connected to this process as a change feed that every node reads. Each
+ * change gets the next serial number, and a reader requests the changes after the last one that it
+ * has seen. The feed keeps only the latest change per agent, so frequent reconnects do not make it
+ * grow.
  *
  *     serial   7 pump-2, 2 tunnels │ 9 pump-5, left │ 12 pump-1, 1 tunnel
  *                                  ▲ a reader at 8 gets the rest
  */
 export class OwnAgents {
   private feedId = randomUUID()
-  /** By `listedId`, in the order of their serials. */
+  /** Keyed by `listedId`, in serial number order. */
   private readonly entries = new Map<string, Entry>()
-  /** Tunnels of enrolled agents whose token names no machine. A renewed one may. */
+  /** Tunnels of enrolled agents whose token has no machine ID. A renewed token may add one. */
   private readonly unplaced = new Set<Tunnel>()
   private serial = 0
   private leftCount = 0
 
-  /** Adds a tunnel. Call the returned function when the tunnel ends. */
+  /** Registers a tunnel. Call the returned function when the tunnel closes. */
   opened(tunnel: Tunnel): () => void {
     const id = idOf(tunnel)
     const known = this.entries.get(id)
@@ -98,7 +105,7 @@ export class OwnAgents {
     return { feedId, changes, hasMore: (changes.at(-1)?.serial ?? this.serial) < this.serial }
   }
 
-  /** The shortest round-trip time of each of these agents, if this process has measured one. */
+  /** Returns the lowest RTT of each given agent for which this process has measured one. */
   roundTrips(ids: readonly unknown[]): [id: string, ms: number][] {
     return ids.map(String).flatMap((id): [string, number][] => {
       let shortestMs = Number.POSITIVE_INFINITY
@@ -109,7 +116,7 @@ export class OwnAgents {
     })
   }
 
-  /** The machines from which these agents have tunnels that take requests. */
+  /** Returns the machines from which the given agents have tunnels that accept requests. */
   machines(ids: readonly unknown[], nowMs: number): MachineSpan[] {
     return ids.map(String).flatMap((id) => {
       const spans = new Map<string, MachineSpan>()
@@ -155,8 +162,8 @@ export class OwnAgents {
   }
 
   /**
-   * Drops the disconnected agents. A reader may not have seen all of them leave, so the feed gets a
-   * new id: readers then read it from the start, and end all tunnels of the old feed.
+   * Drops the disconnected agents. A reader may not have seen all of those disconnects, so the feed
+   * gets a new ID. Readers then read it from the start and close all tunnels of the old feed.
    */
   private restartFeed(): void {
     for (const [id, { tunnels }] of this.entries) if (tunnels.size === 0) this.entries.delete(id)
@@ -165,7 +172,10 @@ export class OwnAgents {
   }
 }
 
-/** Agents of the Go Piko announce no name, and are listed by their address. */
+/**
+ * Returns the `listedId` of a tunnel's agent. Go Piko agents announce no name, so they are listed
+ * by address.
+ */
 function idOf(tunnel: Tunnel): string {
   const { grant, agent, tenantId } = tunnel
   const enrolled = enrolledAgentOf(grant)

@@ -7,7 +7,10 @@ import type { Receipt } from './receipt.ts'
 import type { Enrolled, Roster } from './roster.ts'
 import type { Contest } from './served-endpoints.ts'
 
-/** An agent that asks to enroll, and has proven that it owns the private key of `publicKey`. */
+/**
+ * An enrollment request from an agent that has proven possession of the private key for
+ * `publicKey`.
+ */
 export interface Applicant {
   readonly name: string
   readonly publicKey: string
@@ -15,13 +18,15 @@ export interface Applicant {
   readonly joinKeyHash?: string | undefined
   readonly address: string
   readonly platform?: string | undefined
-  /** Set if the agent says that it was enrolled before. */
+  /** Set if the agent claims to have been enrolled before. */
   readonly receipt?: Receipt | undefined
-  /** Set if an operator asks for it: the `agentKey` of the candidate that is approved. */
+  /** Set when an operator approves a candidate: that candidate's `agentKey`. */
   readonly approved?: string | undefined
 }
 
-/** Why an agent gets no token. With Retry-After the agent asks again; without, it gives up. */
+/**
+ * Why an agent is denied a token. The agent retries if Retry-After is set, and gives up otherwise.
+ */
 export type Refusal = Pick<LocalReply, 'status' | 'error' | 'fields'>
 
 export function temporaryRefusal(status: number, error: string, retryAfterS = 1): Refusal {
@@ -32,9 +37,9 @@ export function forbidden(error: string): Refusal {
   return { status: 403, error }
 }
 
-/** The record for an applicant. */
+/** The record to write for an accepted enrollment request. */
 export interface Admitted extends Enrolled, Pick<Candidate, 'replaces'> {
-  /** The record goes to the waiting list, and the applicant is not enrolled. */
+  /** If true, the record goes on the waiting list and the agent is not enrolled yet. */
   readonly isCandidate?: boolean
 }
 
@@ -46,22 +51,22 @@ interface AdmissionFacts {
   readonly candidateOf: (key: string) => Candidate | undefined
   readonly candidateWith: (publicKey: string) => Candidate | undefined
   readonly contestOf: (applicant: Enrolled) => Contest | undefined
-  /** Whether no node has a tunnel of the enrolled agent with this public key. */
+  /** Whether the enrolled agent with this public key has no tunnel on any node. */
   readonly isGone: (publicKey: string) => boolean
-  /** Whether an operator has cleared this key pair lately. */
+  /** Whether an operator has recently cleared this key pair. */
   readonly isCleared: (publicKey: string) => boolean
-  /** Undefined if agents cannot enroll in this tenant, or outside of tenants for ''. */
+  /** Looks up a tenant ('' for none). Returns undefined if agents cannot enroll there. */
   readonly tenantOf: (id: string) => { readonly incarnation: string | undefined } | undefined
   readonly nowMs: number
 }
 
 /**
- * Decides about an applicant with a new key pair. It writes nothing.
+ * Decides an enrollment request for a new key pair. Has no side effects on the records.
  *
  *     join key   name       outcome
- *     valid      free       enrolled; pending if the key or a served endpoint calls for it
+ *     valid      free       enrolled; pending if the key needs approval or an endpoint is in use
  *     valid      enrolled   re-imaged, if the key permits that: enrolled, or a candidate
- *     other      free       with a receipt it is forgotten: a candidate
+ *     other      free       with a receipt, treated as forgotten: a candidate
  */
 export function admit(applicant: Applicant, facts: AdmissionFacts): Admitted | Refusal {
   const { name, joinKeyHash, approved } = applicant
@@ -69,7 +74,8 @@ export function admit(applicant: Applicant, facts: AdmissionFacts): Admitted | R
   const unless = (error: string) => admitForgotten(applicant, facts) ?? forbidden(error)
   if (approved !== undefined) return admitApproved(applicant, approved, facts)
   if (joinKeyHash === undefined && applicant.receipt === undefined) {
-    // So `piko doctor` asks. It learns of an entry in the waiting list, and makes or renews none.
+    // This is how `piko doctor` probes. Report an existing waiting list entry, but do not create or
+    // renew one.
     const candidate = facts.candidateWith(applicant.publicKey)
     if (candidate !== undefined) return waitingRefusal(candidate.agent)
   }
@@ -103,7 +109,10 @@ function admitNew(applicant: Applicant, joinKey: JoinKey, facts: AdmissionFacts)
   return { key, agent: { ...agent, ...pending(applicant, 'new', contest) } }
 }
 
-/** The name keeps its labels, patterns and join key, so it costs no use. Only the key changes. */
+/**
+ * Handles a re-imaged device. Only the key pair changes: the name keeps its labels, patterns and
+ * join key, so no join key use is consumed.
+ */
 function admitReimaged(
   applicant: Applicant,
   old: Enrolled,
@@ -119,7 +128,7 @@ function admitReimaged(
   const { key, agent } = old
   const replaces = agent.publicKey
   if (!facts.isGone(replaces)) return stillOnline(name)
-  // A receipt marks the old device that has come back. It must not push its successor out.
+  // A request with a receipt comes from the old device, which must not displace its replacement.
   if (reenroll === 'allow' && agent.state === 'approved' && receipt === undefined) {
     return { key, agent: { ...agent, publicKey }, replaces }
   }
@@ -127,7 +136,10 @@ function admitReimaged(
   return { key, agent: candidate, replaces, isCandidate: true }
 }
 
-/** Undefined if the applicant cannot be a candidate. A stranger is not told why. */
+/**
+ * Handles an agent that claims the cluster has forgotten it. Returns undefined if it cannot become
+ * a candidate; an unauthenticated client is not told why.
+ */
 function admitForgotten(applicant: Applicant, facts: AdmissionFacts) {
   const { name, publicKey, receipt } = applicant
   if (receipt === undefined || facts.isCleared(publicKey)) return undefined
@@ -142,7 +154,10 @@ function admitForgotten(applicant: Applicant, facts: AdmissionFacts) {
   return { key, agent: { ...agent, ...waiting }, isCandidate: true }
 }
 
-/** Checks the candidate once more, because the cluster may have changed while it waited. */
+/**
+ * Handles an operator's approval. Revalidates the candidate, because the cluster may have changed
+ * while it waited.
+ */
 function admitApproved({ name, publicKey }: Applicant, key: string, facts: AdmissionFacts) {
   const candidate = facts.candidateOf(key)
   const old = facts.roster.get(key)
@@ -176,7 +191,10 @@ const CAUSES = {
   forgotten: 'the cluster has forgotten it',
 } as const satisfies Record<Waiting['cause'], string>
 
-/** Tells an agent why it waits, and the fingerprint by which the operator can recognize it. */
+/**
+ * Builds the refusal that tells an agent why it is pending, including the fingerprint by which an
+ * operator can identify it.
+ */
 export function waitingRefusal({ publicKey, waiting }: Enrolled['agent']): Refusal {
   const { cause = 'new', contested } = waiting ?? {}
   const served = contested === undefined ? '' : `, and another identity served ${contested}`

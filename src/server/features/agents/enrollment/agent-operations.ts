@@ -42,23 +42,23 @@ interface Source {
 
 const AGENT_PARAMETERS = {
   params: { name: text('The name under which the agent enrolled.', { maxLength: 63 }) },
-  query: { tenant: mayBeEmpty(text('Its tenant.', { default: '' })) },
+  query: { tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })) },
 }
 
-const changed = object('ChangedAgent', 'All nodes treat the agent accordingly.', WRITTEN)
+const changed = object('ChangedAgent', 'The change takes effect on all nodes.', WRITTEN)
 
 const approveAgent = operation({
   id: 'approveAgent',
   method: 'POST',
   path: '/agents/{name}/approve',
   scope: 'write',
-  summary: 'Lets in an agent that waits for approval.',
-  description: 'It connects with its next attempt.',
+  summary: 'Approves a pending agent.',
+  description: 'The agent connects on its next retry.',
   params: AGENT_PARAMETERS.params,
   query: {
     ...AGENT_PARAMETERS.query,
     key_fingerprint: optional(
-      nonEmpty(text('Approves only this key pair; otherwise 409. A forgotten agent needs it.')),
+      nonEmpty(text('Approve only this key pair; any other results in 409. Required for a forgotten agent.')),
     ),
   },
   response: changed,
@@ -67,12 +67,12 @@ const approveAgent = operation({
 })
 
 const TERMS = {
-  labels: optional(mayBeEmpty(table('Replaces the labels that it was given.', text('The value.')))),
+  labels: optional(mayBeEmpty(table('Replaces the labels assigned to the agent.', text('The label value.')))),
   listen: optional(
     nonEmpty(
       list(
-        'Replaces the endpoints that it may listen on, with the shared ones: ids, or beginnings ' +
-          'and `*`. `{name}` is its name.',
+        'Replaces the endpoints that the agent may listen on, including shared ones: IDs, or ' +
+          'prefixes ending in `*`. `{name}` expands to the agent name.',
         text('A pattern.'),
       ),
     ),
@@ -86,10 +86,11 @@ const changeAgent = operation({
   scope: 'write',
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
-    'Within 2 s all nodes end its tunnels that `listen` no longer permits. Endpoints of another ' +
-    'agent are refused with 409, unless their join key shares them.',
+    "Within 2 s, all nodes close the agent's tunnels that `listen` no longer permits. " +
+      'Endpoints that belong to another agent are rejected with 409, unless their join key ' +
+      'shares them.',
   ...AGENT_PARAMETERS,
-  body: object('AgentChange', 'What changes; the rest stays.', TERMS),
+  body: object('AgentChange', 'The properties to change. Omitted properties keep their values.', TERMS),
   auditFields: ({ listen }) => (listen === undefined ? {} : { listen: listen.join(' ') }),
   response: changed,
   respond: async (source: Source, { params: { name }, query: { tenant: tenantId }, body }) =>
@@ -101,10 +102,10 @@ const removeAgent = operation({
   method: 'POST',
   path: '/agents/{name}/remove',
   scope: 'write',
-  summary: 'Shuts out an enrolled agent.',
+  summary: "Revokes an enrolled agent's access.",
   description:
-    'Within 2 s all nodes end its tunnels. They refuse its name and its key pair until it is ' +
-    'cleared.',
+    "Within 2 s, all nodes close the agent's tunnels. They reject its name and its key pair " +
+      'until the agent is cleared.',
   ...AGENT_PARAMETERS,
   response: changed,
   respond: async ({ node }: Source, { params: { name }, query: { tenant: tenantId } }) =>
@@ -116,10 +117,11 @@ const clearAgent = operation({
   method: 'DELETE',
   path: '/agents/{name}',
   scope: 'write',
-  summary: 'Forgets an enrolled agent, so that its name and its key pair can enroll again.',
+  summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
-    'Its tunnels end. The use of its join key stays spent. Without a majority of the nodes, the ' +
-    'agent is only removed, with a warning; for one that is removed already, the status is 503.',
+    "The agent's tunnels are closed. Its join key use is not refunded. Without a quorum, the " +
+      'agent is only removed and a warning is returned; if it was already removed, the status ' +
+      'is 503.',
   ...AGENT_PARAMETERS,
   response: changed,
   respond: async ({ node }: Source, { params: { name }, query: { tenant: tenantId } }) =>
@@ -135,7 +137,8 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
   const agent = candidate ?? enrolled
   if (agent === undefined) return notEnrolled(key)
   if (agent.state === 'removed') return wasRemoved(key)
-  // It has shown no join key. A script that approves all who wait must not let a stranger in.
+  // A forgotten agent has presented no join key. Require the fingerprint, so that a script which
+  // approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprint === undefined) {
     const advice = "approve it with the key fingerprint from the agent's log"
     return new ApiError(409, `nothing proves that ${key} was enrolled before; ${advice}`)
@@ -149,7 +152,10 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
   return (await swap({ value, step: STEPS.approve })) ?? changedMeanwhile(key)
 }
 
-/** A candidate holds neither its name nor its endpoints yet, so the registrar has to enroll it. */
+/**
+ * A candidate does not hold its name or endpoints yet, so it has to be enrolled through the
+ * registrar.
+ */
 async function approveCandidate(node: NodeServices, key: string, agent: AgentRecord) {
   const { publicKey, waiting } = agent
   const { name } = splitAgentKey(key)
@@ -183,13 +189,16 @@ async function change({ node, roster }: Source, name: AgentName, terms: MembersO
   return (await swap({ value })) ?? changedMeanwhile(key)
 }
 
-/** A removal is a plain write, so it works in a minority and without the coordinating node. */
+/**
+ * Removes an agent. This is a plain write, so it works without a quorum and without the
+ * coordinator.
+ */
 async function remove({ records }: NodeServices, key: string): Promise<Written | ApiError> {
   const put = async (agent: AgentRecord) =>
     records.putAll(AGENT, [[key, { value: { ...agent, state: 'removed' }, step: STEPS.remove }]])
   const known = records.get(AGENT, key)?.value
   const written = known && (await put(known))
-  // This node may have missed that the agent has enrolled, or has enrolled anew.
+  // Fetch the latest record, since this node may have missed an enrollment or re-enrollment.
   await records.readForSwap(AGENT, key, 'best-effort').catch((error: unknown) => {
     if (written === undefined) throw error
   })
@@ -197,12 +206,15 @@ async function remove({ records }: NodeServices, key: string): Promise<Written |
   if (agent !== undefined) {
     return agent.state === 'removed' && written !== undefined ? written : put(agent)
   }
-  // A forgotten agent has proven nothing, so its removal reserves no endpoints.
+  // A forgotten agent's claims are unverified, so its removal reserves no endpoints.
   const forgotten = candidateOf(records, key)?.agent
   return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolled(key))
 }
 
-/** Clearing also takes access away, and that half of it needs no majority. */
+/**
+ * Clears an agent, falling back to removing it. Clearing also revokes access, and that part needs
+ * no quorum.
+ */
 async function clearOrRemove(node: NodeServices, key: string): Promise<Written | ApiError> {
   try {
     return await clear(node, key)
@@ -217,7 +229,7 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<Written |
   }
 }
 
-/** Clearing frees a name and undoes a removal, so both of its writes need a majority. */
+/** Clears an agent. This frees its name and undoes a removal, so both writes need a quorum. */
 async function clear({ records }: NodeServices, key: string): Promise<Written | ApiError> {
   const { value: agent, nowMs, swap } = await records.readForSwap(AGENT, key)
   if (agent === undefined) {
@@ -225,13 +237,13 @@ async function clear({ records }: NodeServices, key: string): Promise<Written | 
   }
   const { joinKeyId } = agent
   const endMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
-  // CLEARED comes first, so that a crash between the two writes cannot free a use of the join key.
-  // It lasts a day longer than the key can be used.
+  // Write CLEARED first, so that a crash between the two writes cannot refund a join key use. The
+  // marker outlives the join key by a day.
   const mark = { value: { joinKeyId }, expiresAtMs: endMs + DAY_MS }
   const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => mark)
   const cleared = marked && (await swap({ step: STEPS.clear }))
   if (cleared === undefined) return changedMeanwhile(key)
-  // What is left has no effect, so a failure to delete it is none of the operation.
+  // The leftover records have no effect, so failing to delete them does not fail the operation.
   for (const kind of [AGENT_CHANGE, CANDIDATE]) {
     if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
   }

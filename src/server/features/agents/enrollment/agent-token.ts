@@ -5,8 +5,8 @@ import type { Enrolled, Roster } from './roster.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
 /**
- * How the header of each agent token begins. The length is a multiple of 3, so its base64url does
- * not depend on what follows, and a token can be recognized without decoding it.
+ * The fixed prefix of every agent token's header. Its length is a multiple of 3, so its base64url
+ * encoding does not depend on what follows, and tokens can be recognized without decoding.
  */
 const HEADER_START = '{"typ":"piko-agent+jwt",'
 const TOKEN_START = Buffer.from(HEADER_START).toString('base64url')
@@ -20,7 +20,7 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
     readonly listen: readonly string[]
     readonly tenant_id?: string
     readonly public_key: string
-    /** Nodes of 0.3.0 leave it out. */
+    /** Omitted by 0.3.0 nodes. */
     readonly machine?: string
   }
 }
@@ -28,11 +28,11 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
 interface TokenTerms {
   readonly nowMs: number
   readonly lifetimeMs: number
-  /** '' if the agent sent none. */
+  /** The machine ID, or '' if the agent sent none. */
   readonly machine: string
 }
 
-/** Signs a JSON Web Token (RFC 7519) for an enrolled agent. Only upstream ports accept it. */
+/** Signs a JWT (RFC 7519) for an enrolled agent. It is only accepted on upstream ports. */
 export function makeAgentToken(
   { key, agent }: Enrolled,
   signer: Signer,
@@ -51,13 +51,16 @@ export function makeAgentToken(
   return `${text}.${signer.sign(text)}`
 }
 
-/** The signing key or the agent's record may not have reached this node yet. The agent retries. */
+/**
+ * The signing key or the agent's record may not have been replicated to this node yet. The agent
+ * retries.
+ */
 const TOO_EARLY: Verdict = { refused: 'early-token' }
 
 /**
- * Returns the grant of an agent token, or the refusal; undefined for any other kind of token. The
- * grant follows the agent's current record, so removing an agent revokes all its tokens. No JSON is
- * parsed before the signature is checked.
+ * Verifies an agent token and returns its grant or a refusal. Returns undefined for any other kind
+ * of token. The grant is based on the agent's current record, so removing an agent revokes all its
+ * tokens. No JSON is parsed until the signature has been verified.
  */
 export function verifyAgentToken(
   token: string,

@@ -11,7 +11,7 @@ function overlap(one: string, other: string): boolean {
   return ids.some((id) => matches(one, id) && matches(other, id))
 }
 
-test('EndpointClaims: agrees with a comparison of all patterns, as they come and go', () => {
+test('EndpointClaims: matches a brute-force comparison as patterns are added and deleted', () => {
   const step = fc.tuple(fc.constantFrom('add', 'delete', 'ask'), pattern, fc.nat())
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
@@ -25,7 +25,7 @@ test('EndpointClaims: agrees with a comparison of all patterns, as they come and
   )
 })
 
-test('EndpointClaims: sorts many additions at once', () => {
+test('EndpointClaims: handles a large batch of additions', () => {
   const claims = new EndpointClaims()
   for (const site of ['south', 'north']) {
     for (let i = 999; i >= 0; i--) claims.add(`${site}-${i}`)

@@ -1,19 +1,25 @@
-/** Up to this many new patterns are inserted one by one. With more, the whole list is sorted. */
+/**
+ * Up to this many new patterns are inserted individually. Beyond that, the whole list is re-sorted.
+ */
 const INSERTS_MAX = 128
 
 /**
- * The endpoint patterns of all enrolled agents: ids, or prefixes that end in `*`. It tells whether
- * a new pattern overlaps one of them, that is, whether some id matches both.
+ * The endpoint patterns of all enrolled agents: IDs, or prefixes ending in `*`. Detects whether a
+ * new pattern overlaps an existing one, meaning that some ID matches both.
  *
- * A pattern that covers the new one is found by looking up each prefix of the new one. A pattern
- * that the new one covers is found by a binary search. So no check scans all patterns.
+ * A broader existing pattern is found by looking up each prefix of the new pattern. A narrower one
+ * is found by binary search. No check has to scan all patterns.
  */
 export class EndpointClaims {
-  /** How many agents hold each pattern. Two do if both sides of a partition have given it away. */
+  /**
+   * The number of agents that hold each pattern. Two can hold it if both sides of a network
+   * partition assigned it.
+   */
   private readonly counts = new Map<string, number>()
   /**
-   * The patterns for the binary search. Only a search updates the list, so nodes that decide no
-   * enrollments never sort. It may still contain deleted patterns; `counts` tells which exist.
+   * The patterns in sorted order, for the binary search. Updated lazily on search, so nodes that
+   * never decide enrollments never sort. It may still contain deleted patterns; `counts` is
+   * authoritative.
    */
   private sorted: string[] = []
   /** The patterns that were added since the last search. */
@@ -39,7 +45,9 @@ export class EndpointClaims {
     return prefix === pattern ? this.counts.has(pattern) : this.hasPrefix(prefix)
   }
 
-  /** Whether some pattern begins with `prefix`. Drops the deleted patterns that it comes across. */
+  /**
+   * Whether any pattern starts with `prefix`. Also purges the deleted patterns that it encounters.
+   */
   private hasPrefix(prefix: string): boolean {
     this.sort()
     const at = this.positionOf(prefix)
@@ -64,7 +72,7 @@ export class EndpointClaims {
     this.unsorted.clear()
   }
 
-  /** The index of the first pattern that is not less than `text`. */
+  /** Returns the index of the first pattern that is not less than `text`. */
   private positionOf(text: string): number {
     let [low, high] = [0, this.sorted.length]
     while (low < high) {

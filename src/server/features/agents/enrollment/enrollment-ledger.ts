@@ -21,23 +21,25 @@ import { type Enrolled, enrollmentId, type Roster } from './roster.ts'
 import { ServedEndpoints } from './served-endpoints.ts'
 import { WaitingList } from './waiting-list.ts'
 
-/** Asks whether a node has a tunnel of the enrolled agent with this public key. */
+/**
+ * RPC that checks whether a node has a tunnel from the enrolled agent with the given public key.
+ */
 export const IS_ONLINE = defineCall<string, boolean>({
   name: 'agents.is-online',
   parse: textBody,
   merge: (results) => results.includes(true),
 })
 
-/** An accepted enrollment. It is finished once its AGENT record has been written. */
+/** An accepted enrollment. It counts as applied once its AGENT record has been written. */
 interface Entry extends Enrolled {
   readonly address: string
-  /** For a re-imaged device: the public key that the record has until then. */
+  /** For a re-imaged device: the public key being replaced. */
   readonly replaces?: string | undefined
-  /** For a re-imaged device: the id of the join key that it presented. */
+  /** For a re-imaged device: the ID of the join key that it presented. */
   readonly presented?: string | undefined
 }
 
-/** The value of the ledger: the enrollments that were accepted last, and the deciding node. */
+/** The ledger's value: the most recently accepted enrollments, and the node that decided them. */
 interface Batch {
   readonly nodeId: string
   readonly entries: readonly Entry[]
@@ -46,7 +48,7 @@ interface Batch {
 const parseBatch = shaped({ nodeId: 'text', entries: 'list' })
 const parseEntry = shaped({ key: 'text', agent: 'object', address: 'text' })
 
-/** The ledger is a single record, with the key `last`. */
+/** The ledger, which is a single record with the key `last`. */
 export const ENROLLMENT_LEDGER = defineRecordKind<Batch>({
   name: 'enrollment-ledger',
   parse: (value) => {
@@ -57,41 +59,46 @@ export const ENROLLMENT_LEDGER = defineRecordKind<Batch>({
 })
 
 /**
- * How long a batch stays in the ledger. It must expire before the CLEARED record of any of its
- * agents (a day or more), or the entry of a cleared agent would look unfinished and be written
- * again. An entry that expires unfinished does no harm: its agent was never told that it is
- * enrolled.
+ * The TTL of a batch in the ledger. A batch must expire before the CLEARED record of any of its
+ * agents does (after a day or more). Otherwise a cleared agent's entry would look unapplied and be
+ * written again. An entry that expires unapplied is harmless, because its agent was never told that
+ * it is enrolled.
  */
 const KEPT_MS = 3_600_000
-/** A batch of this size takes no further entry, so that it always fits in a record. */
+/**
+ * A batch accepts no more entries once it reaches this size, so that it always fits in a record.
+ */
 const BATCH_BYTES = 32_768
-/** How often `enroll` tries the swap before it gives up. */
+/** How many times `enroll` attempts the compare-and-set before giving up. */
 const ROUNDS_MAX = 5
 
-/** For each applicant that was decided, in order: its refusal, or undefined if it is enrolled. */
+/**
+ * One element per decided request, in order: its refusal, or undefined if the agent is enrolled.
+ */
 type Outcomes = readonly (Refusal | undefined)[]
 
-/** Undefined for a key pair that is enrolled already. */
+/** Undefined if the key pair is already enrolled. */
 type Decision = Admitted | Refusal | undefined
 
 /**
- * Decides enrollments so that no name, endpoint or use of a join key is given away twice.
+ * Decides enrollments so that no name, endpoint or join key use is ever granted twice.
  *
- * A decision depends on all AGENT records, but compare-and-set covers only one record. So every
- * enrollment first goes through one record, the ledger, which works as a write-ahead log with room
- * for one batch:
+ * A decision depends on all AGENT records, but a compare-and-set covers only one record. Every
+ * enrollment therefore goes through a single record, the ledger, which acts as a write-ahead log
+ * holding one batch:
  *
- *     read the ledger ─▶ finish its batch ─▶ decide ─▶ swap in the new batch ─▶ finish it
+ *     read the ledger ─▶ apply its batch ─▶ decide ─▶ swap in the new batch ─▶ apply it
  *
- * To finish a batch is to write the AGENT record of each entry. Any node may do that, any number of
- * times. A node decides only when the previous batch is finished, so it sees all earlier
+ * Applying a batch means writing the AGENT record of each entry. This is idempotent, and any node
+ * may do it. A node decides only after the previous batch has been applied, so it sees all earlier
  * enrollments.
  *
- * - If two nodes decide at once, one swap fails. That node finishes the other's batch and decides
- *   again.
- * - If a node crashes before its swap, nothing has happened. If it crashes after the swap, the next
- *   node that enrolls an agent finishes the batch. The agent asks again and finds itself enrolled.
- * - In a partition, only the side with the database or a majority can read or swap the ledger.
+ * - If two nodes decide concurrently, one swap fails. The losing node applies the winner's batch
+ *   and decides again.
+ * - If a node crashes before its swap, nothing has changed. If it crashes after the swap, the next
+ *   node to enroll an agent applies the batch. The agent retries and finds that it is enrolled.
+ * - During a network partition, only the side with the database or a quorum can read or swap the
+ *   ledger.
  */
 export class EnrollmentLedger {
   private readonly node: NodeServices
@@ -108,7 +115,10 @@ export class EnrollmentLedger {
     this.waitingList = new WaitingList(node)
   }
 
-  /** The response to an applicant that is in the waiting list, and needs no new decision yet. */
+  /**
+   * Returns the refusal for a request that is already on the waiting list and needs no new decision
+   * yet.
+   */
   recall(applicant: Applicant): Refusal | undefined {
     const { name, receipt, approved } = applicant
     const tenantIds = [this.joinKeyOf(applicant)?.tenantId, receipt?.tenant_id]
@@ -119,9 +129,9 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Decides for as many applicants as fit in one batch, from the start of the list. Resolves when
-   * the accepted ones have their records. Rejects when a write or a call fails, or when other nodes
-   * keep winning the swap; a batch that is in the ledger by then still counts.
+   * Decides as many requests from the start of the list as fit in one batch. Resolves once the
+   * records of the accepted ones are written. Rejects if a write or an RPC fails, or if other nodes
+   * keep winning the swap; a batch that is already in the ledger then still takes effect.
    */
   async enroll(applicants: readonly Applicant[]): Promise<Outcomes> {
     const { records, nodeId } = this.node
@@ -142,7 +152,10 @@ export class EnrollmentLedger {
     throw new RecordError('not-confirmed', 'another node enrolls agents at the same time')
   }
 
-  /** The public keys of the agents that applicants may replace, and that have no tunnel. */
+  /**
+   * Among the agents that the requests might replace, returns the public keys of those with no
+   * tunnel.
+   */
   private async goneOf(applicants: readonly Applicant[]): Promise<ReadonlySet<string>> {
     const { calls, table } = this.node
     const gone = new Set<string>()
@@ -159,7 +172,9 @@ export class EnrollmentLedger {
     return gone
   }
 
-  /** Applies `admit` to one applicant after the other. A known key pair needs no new entry. */
+  /**
+   * Runs `admit` on each request in turn. A key pair that is already enrolled needs no new entry.
+   */
   private decide(applicants: readonly Applicant[], gone: ReadonlySet<string>, nowMs: number) {
     const { roster } = this
     const facts = this.factsAt(gone, nowMs)
@@ -181,8 +196,8 @@ export class EnrollmentLedger {
         replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : facts.candidateOf(key)?.presented)
       entries.push({ key, agent, address, ...(replaces && { replaces, presented }) })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
-      // The following applicants must see this agent. It leaves the roster again below, and returns
-      // when its record is written.
+      // Add the agent to the index temporarily, so that later requests in this batch see it. This
+      // is rolled back below; the agent is added for real when its record is written.
       before.set(key, roster.get(key))
       roster.set(key, agent)
     }
@@ -216,7 +231,10 @@ export class EnrollmentLedger {
     }
   }
 
-  /** Lists the candidates one after the other, so that each sees the bounds of the list. */
+  /**
+   * Converts decisions to outcomes. Candidates are added to the waiting list one at a time, so that
+   * its limits are enforced for each.
+   */
   private async outcomesOf(
     applicants: readonly Applicant[],
     decisions: readonly Decision[],
@@ -231,7 +249,10 @@ export class EnrollmentLedger {
     return outcomes
   }
 
-  /** Undefined if the join key is unknown, or if its tenant was deleted or replaced. */
+  /**
+   * Returns the request's join key, or undefined if it is unknown or its tenant was deleted or
+   * replaced.
+   */
   private joinKeyOf({ joinKeyHash = '' }: Applicant) {
     const { records, tenants } = this.node
     const key = findJoinKey(records, joinKeyHash)
@@ -241,8 +262,9 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Whether the AGENT record is still to be written. A cleared agent must not come back, even if
-   * the clock has just jumped past the end of its mark. Nor must the agent of a deleted tenant.
+   * Whether the entry's AGENT record still has to be written. A cleared agent must not be
+   * recreated, even if the clock has just jumped past the expiry of its CLEARED marker. Nor must an
+   * agent of a deleted tenant.
    */
   private isUnfinished(entry: Entry): boolean {
     const { records, tenants } = this.node
@@ -291,7 +313,10 @@ export class EnrollmentLedger {
     else log.warn('agent enrolled again with a new key pair', about)
   }
 
-  /** Nodes before 0.4.0 enroll without a majority, so only they may have all of their agents. */
+  /**
+   * Syncs records from nodes older than 0.4.0. They enroll without a quorum, so they may be the
+   * only nodes that know some of their agents.
+   */
   private async catchUpWithOlder(): Promise<void> {
     const { records, table } = this.node
     if (this.primary.database !== undefined) return

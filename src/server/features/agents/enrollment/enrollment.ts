@@ -34,13 +34,13 @@ import { TokenExchange } from './token-exchange.ts'
 const ROTATION_CHECK_MS = 10_000
 
 /**
- * Gives each agent an identity of its own. An agent enrolls its key pair once, with a join key.
- * From then on it signs challenges with that key pair, and gets short-lived tokens in return.
+ * Gives each agent its own identity. An agent enrolls its key pair once, using a join key. After
+ * that it signs challenges with the key pair and gets short-lived tokens in return.
  *
  *     upstream port ─▶ TokenExchange ─▶ Registrar ─▶ EnrollmentLedger ─▶ AGENT records
- *           └────────▶ verifyAgentToken ─▶ Roster ◀──────────────────────────┘
+ *           └────────▶ verifyAgentToken ─▶ AgentIndex ◀──────────────────────┘
  *
- * Every process issues and verifies tokens by itself. Only a new enrollment involves another node.
+ * Every process issues and verifies tokens locally. Only a new enrollment involves another node.
  */
 class Enrollment implements FeatureParts {
   readonly node: NodeServices
@@ -58,8 +58,8 @@ class Enrollment implements FeatureParts {
   private timer: NodeJS.Timeout | undefined
 
   /**
-   * Ends the tunnels of agents that were removed or cleared, whose name has a new key pair, or
-   * whose patterns no longer cover the endpoint.
+   * Closes the tunnels of agents that were removed or cleared, whose name now has a different key
+   * pair, or whose patterns no longer cover the endpoint.
    */
   private readonly endRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
@@ -111,8 +111,9 @@ class Enrollment implements FeatureParts {
   }
 
   /**
-   * Only the registrar's node rotates on a timer, and only if the cluster uses enrollment. This
-   * also creates the first key after a backup without private keys was restored.
+   * Rotates the signing key when it is due. Only the registrar node does this, and only if the
+   * cluster uses enrollment. This also creates the first key after restoring a backup without
+   * private keys.
    */
   private async rotateIfDue(): Promise<void> {
     const { records, logger } = this.node
@@ -134,7 +135,7 @@ class Enrollment implements FeatureParts {
   }
 }
 
-/** The public key of an agent that may have tunnels; undefined unless it is approved. */
+/** Returns the agent's public key if the agent is approved and may therefore have tunnels. */
 function admittedKeyOf(agent: AgentRecord | undefined): string | undefined {
   return agent?.state === 'approved' ? agent.publicKey : undefined
 }

@@ -36,44 +36,47 @@ import type { Roster } from './roster.ts'
 import { mistakeInTerms } from './terms.ts'
 
 const LIFETIME_MAX_MS = 3_660 * DAY_MS
-/** How long an expired key stays listed. Agents that use it are told "expired", not "unknown". */
+/**
+ * How long an expired key stays listed. During that time, agents that use it are told "expired"
+ * rather than "unknown".
+ */
 const KEPT_MS = 7 * DAY_MS
 const DEFAULT_LISTEN = ['{name}', '{name}--*']
 
-const NAMES = 'The names that agents may take: one name, or their beginning and `*`.'
-const LISTEN = 'The endpoints of each agent: ids, or beginnings and `*`. `{name}` is its name.'
-const APPROVE = 'Whether agents wait for the approval of an operator.'
-const SHARED = 'The endpoints that all its agents may serve together, as replicas.'
+const NAMES = 'The allowed agent names: one name, or a prefix ending in `*`.'
+const LISTEN = "Each agent's endpoints: IDs, or prefixes ending in `*`. `{name}` expands to the agent name."
+const APPROVE = "Whether new agents need an operator's approval."
+const SHARED = 'The endpoints that all agents of this key may serve together, as replicas.'
 const reenrollWord = word(
-  'Whether a re-imaged device may take the name of an agent that is gone: not at all (the ' +
-    'default), with the approval of an operator, or at once.',
+  'Whether a re-imaged device may take over the name of an offline agent: never (the ' +
+    "default), with an operator's approval, or immediately.",
   REENROLL,
 )
-const labelTable = table('Labels of its agents.', text('The value.'))
+const labelTable = table('The labels assigned to agents that enroll with this key.', text('The label value.'))
 
 const members = {
-  id: text('Names the join key, and is no secret.'),
+  id: text('The ID of the join key. It is not secret.'),
   names: text(NAMES),
   listen: list(LISTEN, text('A pattern.')),
   shared: list(SHARED, text('A pattern.')),
   reenroll: reenrollWord,
-  uses: integer('How many agents may enroll with it.'),
-  used: integer('How many have.'),
-  tenant_id: text('The tenant of its agents; empty outside of tenants.'),
+  uses: integer('The maximum number of agents that may enroll with this key.'),
+  used: integer('The number of agents that have enrolled with this key.'),
+  tenant_id: text('The tenant that agents enroll in; empty for none.'),
   labels: labelTable,
   approve: flag(APPROVE),
-  created_at: time('When it was made.'),
-  expires_at: time('From then on no agent enrolls with it. Enrolled agents stay.'),
+  created_at: time('When the key was created.'),
+  expires_at: time('When the key expires. Agents that are already enrolled are not affected.'),
 }
 
 const joinKey = object('JoinKey', 'A key with which agents enroll.', members)
 
 const joinKeyList = object('JoinKeys', 'The join keys.', {
-  join_keys: list('The newest first. A key is forgotten a week after its end.', joinKey),
+  join_keys: list('The keys, newest first. A key is deleted a week after it expires.', joinKey),
 })
 
 const created = object('CreatedJoinKey', 'The new join key.', {
-  key: text('The secret for `--connect.join-key`. It is shown only here.'),
+  key: text('The secret to pass to `--connect.join-key`. It is shown only once.'),
   ...members,
   ...WRITTEN,
 })
@@ -81,19 +84,19 @@ const created = object('CreatedJoinKey', 'The new join key.', {
 const request = object('JoinKeyRequest', 'What the join key permits.', {
   names: nonEmpty(text(NAMES, { maxLength: 64 })),
   listen: optional(
-    nonEmpty(list(`${LISTEN} By default \`{name}\` and \`{name}--*\`.`, text('A pattern.'))),
+    nonEmpty(list(`${LISTEN} Defaults to \`{name}\` and \`{name}--*\`.`, text('A pattern.'))),
   ),
   shared: optional(mayBeEmpty(list(SHARED, text('A pattern.')))),
   reenroll: optional(reenrollWord),
   uses: optional(
-    integer('How many agents may enroll; 1 by default.', { minimum: 1, maximum: AGENT.budget }),
+    integer('The maximum number of agents that may enroll. Defaults to 1.', { minimum: 1, maximum: AGENT.budget }),
   ),
   expires_in: optional(
-    nonEmpty(text('For how long agents may enroll, at most `3660d`; `24h` by default.')),
+    nonEmpty(text('How long the key is valid, at most `3660d`. Defaults to `24h`.')),
   ),
-  // The command line and the dashboard of 0.3.0 send '' for no tenant.
+  // The 0.3.0 CLI and dashboard send '' for no tenant.
   tenant: optional(
-    mayBeEmpty(text('The tenant of its agents; empty outside of tenants.', { maxLength: 64 })),
+    mayBeEmpty(text('The tenant that agents enroll in; empty for none.', { maxLength: 64 })),
   ),
   labels: optional(mayBeEmpty(labelTable)),
   approve: optional(flag(APPROVE)),
@@ -107,7 +110,7 @@ export type JoinKeyRequestDocument = ValueOf<typeof request>
 interface Source {
   readonly node: NodeServices
   readonly roster: Roster
-  /** Resolves when the cluster has a signing key. It creates one if necessary. */
+  /** Ensures that the cluster has a current signing key, creating one if necessary. */
   rotate(): Promise<void>
 }
 
@@ -116,7 +119,7 @@ const listJoinKeys = operation({
   method: 'GET',
   path: '/join-keys',
   scope: 'read',
-  summary: 'The join keys, without their secrets.',
+  summary: 'Lists the join keys, without their secrets.',
   response: joinKeyList,
   respond: ({ node: { records }, roster }: Source) => {
     const usesOf = roster.usesOfJoinKeys(records)
@@ -132,8 +135,8 @@ const createJoinKey = operation({
   method: 'POST',
   path: '/join-keys',
   scope: 'write',
-  summary: 'Makes a key with which agents enroll.',
-  description: 'The nodes need `state_dir` or `state_url`, and an upstream port with keys.',
+  summary: 'Creates a join key for enrolling agents.',
+  description: 'Requires `state_dir` or `state_url`, and authentication keys on the upstream port.',
   body: request,
   auditFields: ({ names, uses = 1, tenant = '' }) => ({ names, uses: String(uses), tenant }),
   response: created,
@@ -170,9 +173,9 @@ const deleteJoinKey = operation({
   method: 'DELETE',
   path: '/join-keys/{id}',
   scope: 'write',
-  summary: 'Deletes a join key. The agents that enrolled with it stay.',
-  params: { id: text('The id of the join key.') },
-  response: object('DeletedJoinKey', 'No agent enrolls with the key any more.', WRITTEN),
+  summary: 'Deletes a join key. Agents that enrolled with it are not affected.',
+  params: { id: text('The ID of the join key.') },
+  response: object('DeletedJoinKey', 'The key can no longer be used to enroll.', WRITTEN),
   respond: async ({ node: { records } }: Source, { params: { id } }) =>
     records.get(JOIN_KEY, id) === undefined
       ? new ApiError(404, 'no such join key; GET /api/v1/join-keys lists all')
@@ -199,7 +202,7 @@ function documentOf(key: JoinKey, used: number): JoinKeyDocument {
   }
 }
 
-/** What is wrong with the requested join key; undefined if it is valid. */
+/** Returns a validation error for the requested join key, or undefined if it is valid. */
 function mistakeIn(key: JoinKey): string | undefined {
   const { names, listen, shared = [], uses, tenantId, labels } = key
   const name = names.replace(/\*$/, 'x')
@@ -220,7 +223,7 @@ function mistakeIn(key: JoinKey): string | undefined {
   return `shared has ${JSON.stringify(mixed)}: it must have no {name}, and not overlap listen`
 }
 
-/** Why this cluster cannot enroll agents of the tenant; undefined if it can. */
+/** Returns the error that prevents this cluster from enrolling agents of the tenant, if any. */
 function obstacleAt({ config, tenants }: NodeServices, tenantId: string): ApiError | undefined {
   if (!hasDurableStorage(config)) return new ApiError(409, NEEDS_STORAGE)
   if (tenantId !== '') return tenants.get(tenantId) ? undefined : unknownTenant(tenantId)

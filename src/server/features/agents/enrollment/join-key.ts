@@ -3,22 +3,25 @@ import { shaped } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
-/** Whether a new key pair may take the name of an agent that is gone. */
+/** The policies for whether a new key pair may take over the name of an offline agent. */
 export const REENROLL = ['never', 'approve', 'allow'] as const
 
-/** What a join key permits. The record never changes: `Roster.usesOfJoinKeys` counts the uses. */
+/**
+ * What a join key permits. The record is immutable; `AgentIndex.createUseCounter` derives the use
+ * count.
+ */
 export interface JoinKey {
-  /** The SHA-256 of the key, in hex. The key itself is not stored. */
+  /** The SHA-256 hash of the key, in hex. The key itself is not stored. */
   readonly hash: string
-  /** The names that agents may take: one name, or a prefix that ends in `*`. */
+  /** The allowed agent names: one name, or a prefix ending in `*`. */
   readonly names: string
-  /** Patterns of endpoints, in which `{name}` stands for the name of the agent. */
+  /** Endpoint patterns, in which `{name}` expands to the agent name. */
   readonly listen: readonly string[]
-  /** Patterns of endpoints that all its agents may listen on. */
+  /** Endpoint patterns that all agents of this key may listen on. */
   readonly shared?: readonly string[] | undefined
-  /** One of REENROLL. Read it with `reenrollOf`. */
+  /** One of REENROLL_POLICIES. Read it with `getReenrollPolicy`. */
   readonly reenroll?: string | undefined
-  /** How many agents may enroll. */
+  /** The maximum number of agents that may enroll. */
   readonly uses: number
   readonly tenantId: string
   /** See `AgentRecord.tenantIncarnation`. */
@@ -43,7 +46,7 @@ const parseShape = shaped({
   endsAtMs: 'integer',
 })
 
-/** The records of join keys, by `joinKeyId`. */
+/** The join key records, keyed by `joinKeyId`. */
 export const JOIN_KEY = defineRecordKind<JoinKey>({
   name: 'join-key',
   parse: (value) => {
@@ -57,8 +60,8 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
 })
 
 /**
- * Marks an enrollment whose AGENT record an operator has deleted, by `enrollmentId`. The mark keeps
- * counting as a use of the join key, and stops the ledger from writing the AGENT record again.
+ * Marks an enrollment whose AGENT record an operator has deleted, keyed by `enrollmentId`. The
+ * marker still counts as a join key use, and stops the ledger from recreating the AGENT record.
  */
 export const CLEARED = defineRecordKind({
   name: 'cleared-agent',
@@ -81,18 +84,24 @@ export function joinKeyId(hash: string): string {
   return hash.slice(0, ID_CHARACTERS)
 }
 
-/** The comparison need not take constant time: it could leak only a hash, and never a key. */
+/**
+ * Looks up a join key by its hash. The comparison need not be constant-time, since it could only
+ * leak a hash and never a key.
+ */
 export function findJoinKey(records: RecordStore, hash: string): JoinKey | undefined {
   const key = records.get(JOIN_KEY, joinKeyId(hash))?.value
   return key?.hash === hash ? key : undefined
 }
 
-/** Keys of 0.3.0 have no `reenroll`, and a word of a later release permits nothing here. */
+/**
+ * Returns the key's re-enrollment policy. It is `never` for keys from 0.3.0, which have none, and
+ * for unknown values from a newer release.
+ */
 export function reenrollOf({ reenroll }: JoinKey): (typeof REENROLL)[number] {
   return REENROLL.find((word) => word === reenroll) ?? 'never'
 }
 
-/** The `listen` patterns of a join key for the agent with this name. */
+/** Returns a join key's `listen` patterns with `{name}` expanded. */
 export function listenOf({ listen }: Pick<JoinKey, 'listen'>, name: string): readonly string[] {
   return listen.map((pattern) => pattern.replaceAll('{name}', name))
 }

@@ -4,9 +4,10 @@ import type { Enrolled } from './roster.ts'
 import { mistakeInTerms } from './terms.ts'
 
 /**
- * The terms of an enrollment, as the agent keeps them. It gets them with each token and sends them
- * back with each request. So a cluster that has forgotten the agent can show an operator what it
- * asks for. A receipt is only a claim: a key that signed it would have been lost with the rest.
+ * The agent's own copy of its enrollment details. The agent receives it with each token and sends
+ * it back with each token request, so that a cluster which has lost the agent's record can show an
+ * operator what the agent is asking for. A receipt is unsigned and must not be trusted: any signing
+ * key would have been lost along with the records.
  */
 export interface Receipt {
   readonly tenant_id: string
@@ -16,10 +17,12 @@ export interface Receipt {
   readonly labels: Readonly<Record<string, string>>
 }
 
-/** A larger receipt would not fit in a response beside its token. */
+/** A larger receipt would not fit in a response together with the token. */
 const BYTES_MAX = 6_144
 
-/** Undefined if the agent's patterns and labels are too long for a receipt. */
+/**
+ * Builds an agent's receipt. Returns undefined if its patterns and labels exceed the size limit.
+ */
 export function receiptOf({ key, agent }: Enrolled): Receipt | undefined {
   const { joinKeyId, listen, labels } = agent
   const origin = { tenant_id: splitAgentKey(key).tenantId, join_key_id: joinKeyId }
@@ -35,7 +38,10 @@ const parseShape = shaped({
   labels: 'object',
 })
 
-/** Undefined unless a node could have written this receipt. Unknown members are dropped. */
+/**
+ * Validates a receipt and drops unknown properties. Returns undefined if no node could have issued
+ * it.
+ */
 export function parseReceipt(value: unknown): Receipt | undefined {
   const sent = parseShape(value)
   if (!sent || !areTexts([...sent.listen, ...Object.values(sent.labels)])) return undefined

@@ -9,15 +9,18 @@ import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { Enrolled, Roster } from './roster.ts'
 
 /**
- * A call goes to the primary process of the caller's own node, which forwards it to the registrar
- * with `hops: 1`. It is never forwarded twice, so it cannot circle between nodes that disagree
- * about who the registrar is.
+ * An enrollment RPC first goes to the local node's primary process, which forwards it to the
+ * registrar with `hops: 1`. It is never forwarded twice, so it cannot loop between nodes that
+ * disagree about which one is the registrar.
  */
 interface Forwarded {
   readonly hops?: number | undefined
 }
 
-/** The registrar cannot tell whether a join key has expired, but the node that asks may. */
+/**
+ * Returned when the registrar's clock is too skewed to check join key expiry. The forwarding node
+ * may still be able to decide.
+ */
 interface WrongClock extends Refusal {
   readonly hasWrongClock: true
 }
@@ -33,7 +36,10 @@ const parseApplicant = shaped({
   hops: 'integer?',
 })
 
-/** Asks the registrar to enroll an agent. For a known key pair it returns the enrollment. */
+/**
+ * RPC that asks the registrar to enroll an agent. Returns the existing enrollment for a known key
+ * pair.
+ */
 export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | WrongClock>({
   name: 'agents.enroll',
   parse: (body) => parseApplicant(body) as (Applicant & Forwarded) | undefined,
@@ -41,7 +47,10 @@ export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | Wro
   merge: 'primary',
 })
 
-/** Nodes of 0.3.0 report each token to a registrar, which has no use for that any more. */
+/**
+ * 0.3.0 nodes report each issued token to the registrar. The RPC is accepted for compatibility and
+ * ignored.
+ */
 const TOKEN_ISSUED = defineCall<null, null>({
   name: 'agents.sighted',
   parse: noBody,
@@ -51,8 +60,8 @@ const TOKEN_ISSUED = defineCall<null, null>({
 
 export const ENROLL_TIMEOUT_MS = 20_000
 /**
- * How many applicants may wait. Each may occupy a call, so this is half of the calls that a node
- * serves at once: the writes that the applicants wait for need calls, too.
+ * The maximum number of queued requests. Each may occupy an RPC slot, so this is half of a node's
+ * RPC concurrency limit: the writes that these requests wait for need RPC slots too.
  */
 const WAITING_MAX = 128
 
@@ -79,12 +88,12 @@ interface Waiting {
 }
 
 /**
- * Queues the enrollments of the whole cluster at one node, the oldest, and hands them to the ledger
- * in batches. Every primary process has a Registrar; those of the other nodes only forward.
+ * Queues all of the cluster's enrollments on one node, the oldest, and passes them to the ledger in
+ * batches. Every primary process has a Registrar, but those on other nodes only forward.
  *
- * Choosing one node keeps nodes from competing for the ledger; it is the ledger that prevents
- * conflicts. Whenever a decision is not possible, the agent gets a 503 with Retry-After and asks
- * again. If the clock of the registrar is wrong, each node decides for the agents that ask it.
+ * Using a single node merely avoids contention on the ledger; correctness comes from the ledger
+ * itself. Whenever no decision is possible, the agent gets a 503 with Retry-After and retries. If
+ * the registrar's clock is skewed, each node decides the requests that it receives.
  */
 export class Registrar {
   readonly handlers: readonly CallHandler[]
@@ -101,8 +110,8 @@ export class Registrar {
     this.ledger = new EnrollmentLedger(node, primary, roster)
     this.handlers = [
       handler(ENROLL, async ({ hops = 0, ...applicant }) => {
-        const waiting = this.ledger.recall(applicant)
-        if (waiting !== undefined) return waiting
+        const refusal = this.ledger.recall(applicant)
+        if (refusal !== undefined) return refusal
         if (this.isThisNode) return this.enroll(applicant)
         if (hops > 0) return unavailable('another node takes over the enrollments')
         const forwarded = { ...applicant, hops: 1 }
@@ -113,7 +122,7 @@ export class Registrar {
     ]
   }
 
-  /** Whether this node is the registrar of the cluster, as far as it knows. */
+  /** Whether this node believes that it is the cluster's registrar. */
   get isThisNode(): boolean {
     return this.nodeId === this.node.nodeId
   }
@@ -130,8 +139,8 @@ export class Registrar {
   }
 
   /**
-   * Empties the queue. An applicant stays in it until it has its outcome, so the queue is empty
-   * only while this loop does not run, and `enroll` never starts a second one.
+   * Drains the queue. A request stays queued until it has an outcome, so the queue is empty only
+   * while this loop is not running, and `enroll` never starts a second loop.
    */
   private async work(): Promise<void> {
     const { waiting, roster } = this
@@ -146,7 +155,7 @@ export class Registrar {
   private async decide(applicants: readonly Applicant[]) {
     const { config, records } = this.node
     if (!hasDurableStorage(config)) return applicants.map(() => unavailable(NEEDS_STORAGE))
-    // A fast clock would call a good join key expired, and its agent would give up.
+    // A clock that runs ahead would treat a valid join key as expired, and the agent would give up.
     if ((await records.time()).status === 'far-off') return applicants.map(() => WRONG_CLOCK)
     return this.ledger.enroll(applicants).catch((error: unknown) => {
       const isMinority = error instanceof RecordError && error.code === 'minority'

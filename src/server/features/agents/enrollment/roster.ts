@@ -4,26 +4,28 @@ import { type AgentRecord, sharedOf, splitAgentKey } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { CLEARED } from './join-key.ts'
 
-/** An agent with its `agentKey`. */
+/** An agent record together with its `agentKey`. */
 export interface Enrolled {
   readonly key: string
   readonly agent: AgentRecord
 }
 
-/** Identifies one enrollment. An agent that enrolls again under the same name gets another id. */
+/**
+ * Returns a unique ID for one enrollment. Re-enrolling under the same name yields a different ID.
+ */
 export function enrollmentId({ key, agent }: Enrolled): string {
   return `${key} ${agent.enrolledAtMs} ${agent.publicKey}`
 }
 
-/** The AGENT records in memory, indexed by name, public key, endpoint and join key. */
+/** An in-memory index of the AGENT records by name, public key, endpoint and join key. */
 export class Roster {
   private readonly tenants: TenantDirectory
   private readonly agents = new Map<string, AgentRecord>()
   private readonly keysByPublicKey = new Map<string, string>()
   private readonly countsByJoinKey = new Map<string, number>()
-  /** How many agents hold each shared pattern, by `shareOf`. */
+  /** The number of agents that hold each shared pattern, keyed by `toSharedKey`. */
   private readonly shares = new Map<string, number>()
-  /** Undefined in a worker, which decides no enrollment. */
+  /** Undefined in workers, which never decide enrollments. */
   private readonly claims: EndpointClaims | undefined
 
   constructor(tenants: TenantDirectory, isPrimary: boolean) {
@@ -44,15 +46,13 @@ export class Roster {
     return key === undefined ? undefined : { key, agent: this.agents.get(key) as AgentRecord }
   }
 
-  /**
-   * Whether an operator has removed the agent, or has replaced its tenant by one of the same id.
-   */
+  /** Whether an operator has removed the agent, or has recreated its tenant under the same ID. */
   isRevoked({ key, agent }: Enrolled): boolean {
     const { tenantId } = splitAgentKey(key)
     return agent.state === 'removed' || this.tenants.isReplaced(tenantId, agent.tenantIncarnation)
   }
 
-  /** Adds or replaces an agent; undefined deletes it. */
+  /** Adds or replaces an agent, or deletes it if `agent` is undefined. */
   set(key: string, agent: AgentRecord | undefined): void {
     const before = this.agents.get(key)
     if (before !== undefined) {
@@ -67,7 +67,7 @@ export class Roster {
     this.count({ key, agent }, 1)
   }
 
-  /** The first pattern of a new or changed agent that overlaps a pattern of another agent. */
+  /** Returns the first pattern of a new or changed agent that overlaps another agent's pattern. */
   overlapOf(enrolled: Enrolled): string | undefined {
     const { key } = enrolled
     const before = this.agents.get(key)
@@ -79,7 +79,7 @@ export class Roster {
     return overlap
   }
 
-  /** The patterns of an agent, without those that agents of its join key share already. */
+  /** Returns an agent's patterns, except those already shared among agents of its join key. */
   unsharedOf(enrolled: Enrolled): readonly string[] {
     const { listen, shared = [] } = enrolled.agent
     return listen.filter(
@@ -88,23 +88,27 @@ export class Roster {
   }
 
   /**
-   * Returns a function that tells how often a join key was used. No counter is stored: the uses are
-   * the agents that name the key, plus the CLEARED records that do. The function follows later
-   * changes of the roster, but not of the CLEARED records.
+   * Returns a function that counts a join key's uses. No counter is stored: the count is the number
+   * of agents plus CLEARED records that refer to the key. The function reflects later changes to
+   * this index, but not to the CLEARED records.
    */
   usesOfJoinKeys(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
     const cleared = new Map<string, number>()
     for (const { key: id, value } of records.list(CLEARED)) {
       const key = id.slice(0, id.indexOf(' '))
       const agent = this.agents.get(key)
-      // The CLEARED record is written before the AGENT record is deleted. Count such an agent once.
+      // The CLEARED record is written before the AGENT record is deleted. Avoid counting the agent
+      // twice.
       if (agent !== undefined && enrollmentId({ key, agent }) === id) continue
       cleared.set(value.joinKeyId, (cleared.get(value.joinKeyId) ?? 0) + 1)
     }
     return (id) => (this.countsByJoinKey.get(id) ?? 0) + (cleared.get(id) ?? 0)
   }
 
-  /** A pattern with its tenant's namespace. It is in lower case, because host names ignore case. */
+  /**
+   * Qualifies a pattern with its tenant's namespace. Lowercased, because host names are
+   * case-insensitive.
+   */
   claimOf(key: string, pattern: string): string {
     return claimText(this.tenants.namespaceOf(splitAgentKey(key).tenantId), pattern)
   }

@@ -5,26 +5,27 @@ import { splitRouteKey } from '../../../tenants/route-key.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { claimText, type Enrolled, type Roster } from './roster.ts'
 
-/** Gossip may list an endpoint for this long after its last tunnel has ended. */
+/** Gossip may still list an endpoint for this long after its last tunnel has closed. */
 const SETTLE_MS = 2_000
 const APPLICANTS_MAX = 10_000
 
-/** A pattern of an applicant under which somebody else listens. */
+/** A requested pattern under which another identity is already listening. */
 export interface Contest {
   readonly pattern: string
-  /** Whether that has lasted, and so is no tunnel that has only just ended. */
+  /** Whether the conflict has persisted, so that it is not just a recently closed tunnel. */
   readonly isSettled: boolean
 }
 
 /**
- * The endpoints that have an upstream anywhere in the cluster. An agent that is not enrolled has no
- * tunnel. So if one of its patterns covers such an endpoint, another identity serves that.
+ * Tracks the endpoints that have an upstream anywhere in the cluster. An agent has no tunnel before
+ * it is enrolled, so if a pattern it requests matches one of these endpoints, another identity must
+ * be serving it.
  */
 export class ServedEndpoints {
   private readonly roster: Roster
   private readonly served = new Set<RouteKey>()
   private readonly claims = new EndpointClaims()
-  /** When each public key first met a served endpoint. */
+  /** When a conflict was first seen for each public key. */
   private readonly firstMs = new BoundedMap<string, number>(APPLICANTS_MAX)
 
   constructor(table: Pick<ClusterTable, 'watch'>, roster: Roster) {
@@ -32,7 +33,10 @@ export class ServedEndpoints {
     table.watch({ endpointChanged: (routeKey, isServed) => this.changed(routeKey, isServed) })
   }
 
-  /** The other replicas of a shared endpoint do not count. */
+  /**
+   * Finds a requested pattern that another identity serves. Other replicas of a shared endpoint are
+   * ignored.
+   */
   contestOf(applicant: Enrolled, nowMs: number): Contest | undefined {
     const { roster, claims, firstMs } = this
     const { key, agent } = applicant
@@ -50,7 +54,8 @@ export class ServedEndpoints {
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const change = isServed ? 'add' : 'delete'
     this.served[change](routeKey)
-    // An id may end in `*`, which would make it a pattern that covers those of all applicants.
+    // Escape a trailing `*` in an endpoint ID, which would otherwise act as a pattern and conflict
+    // with every request that it matches.
     this.claims[change](claimText(tenantId, endpointId.replace(/\*$/, '*\n')))
   }
 }

@@ -28,7 +28,7 @@ async function scene() {
   return { held, keys, roster, agent, tokenAt, verify }
 }
 
-test('SigningKeys: a key is published before it signs, and outlives its tokens', async () => {
+test('SigningKeys: a key is replicated before it signs, and is kept until its tokens have expired', async () => {
   const { held, keys, tokenAt, verify } = await scene()
   const used = new Set([keys.signer(START_MS).id])
   const tokens = []
@@ -43,7 +43,7 @@ test('SigningKeys: a key is published before it signs, and outlives its tokens',
   expect([used.size, held.size]).toEqual([4, 1])
 })
 
-test('SigningKeys: a key of a fast clock neither signs nor ends the rotation', async () => {
+test('SigningKeys: a future-dated key from a skewed clock neither signs nor blocks rotation', async () => {
   const { keys } = await scene()
   const first = keys.signer(START_MS).id
   await keys.rotate(START_MS + 17_000 * HOUR_MS, HOUR_MS)
@@ -52,13 +52,13 @@ test('SigningKeys: a key of a fast clock neither signs nor ends the rotation', a
   expect(keys.signer(START_MS + 26 * HOUR_MS).id).not.toBe(first)
 })
 
-test('SigningKeys: the last key goes on signing while none can be written', async () => {
+test('SigningKeys: the last key keeps signing while no new key can be written', async () => {
   const { tokenAt, verify } = await scene()
   const laterMs = START_MS + 10_000 * HOUR_MS
   expect(verify(tokenAt(laterMs), laterMs)).toMatchObject({ listen: ['pump-1'], connect: [] })
 })
 
-test('a token is a JWT, and valid by its signature, its time and its record', async () => {
+test("an agent token is a JWT whose validity depends on its signature, its expiry and the agent's record", async () => {
   const { held, roster, agent, tokenAt, verify } = await scene()
   const token = tokenAt(START_MS)
   const secret = Buffer.from([...held.values()][0].value.secret)
@@ -78,7 +78,7 @@ test('a token is a JWT, and valid by its signature, its time and its record', as
   expect(verify(token)).toHaveProperty('refused')
 })
 
-test('a challenge holds for two minutes, and only with the keys that made it', async () => {
+test('a challenge is valid for two minutes, and only with the keys that signed it', async () => {
   const [{ keys }, other] = [await scene(), await scene()]
   const challenge = makeChallenge(keys.signer(START_MS), START_MS)
   expect(isFreshChallenge(challenge, keys, START_MS + 2 * MINUTE_MS)).toBe(true)

@@ -5,8 +5,8 @@ import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
 /**
- * An HMAC key that all nodes share, by a random id. The record never expires, so a cluster that was
- * stopped for any length of time still has a key for its agents.
+ * An HMAC key shared by all nodes, keyed by a random ID. The record never expires, so a cluster
+ * still has a key for its agents however long it was stopped.
  */
 export const SIGNING_KEY = defineRecordKind({
   name: 'agent-signing-key',
@@ -15,10 +15,13 @@ export const SIGNING_KEY = defineRecordKind({
   hasPrivateKeys: true,
 })
 
-/** How long a new key waits before it signs, so that it reaches all nodes before its tokens do. */
+/**
+ * The delay before a new key is used for signing, so that it reaches all nodes before its tokens
+ * do.
+ */
 const PUBLISH_MS = 600_000
 
-/** Signs text with one key: HMAC-SHA-256, in base64url. */
+/** Signs strings with one key, using HMAC-SHA-256 encoded as base64url. */
 export interface Signer {
   readonly id: string
   readonly sign: (text: string) => string
@@ -40,8 +43,9 @@ export class SigningKeys {
   }
 
   /**
-   * The newest key that has had time to reach all nodes. The first key of a cluster signs at once.
-   * Undefined while there is no key: the first one is created with the first join key.
+   * Returns a signer for the newest key that has had time to reach all nodes. A cluster's first key
+   * is used immediately. Returns undefined if there is no key yet; the first is created along with
+   * the first join key.
    */
   signer(nowMs: number): Signer | undefined {
     const keys = this.byAge()
@@ -49,7 +53,7 @@ export class SigningKeys {
     return key && { id: key.key, sign: (text) => hmac(key.value.secret, text) }
   }
 
-  /** Whether the signature is right; undefined if this node has no key with the id. */
+  /** Returns whether the signature is valid, or undefined if this node has no key with that ID. */
   verify(id: string, text: string, signature: string): boolean | undefined {
     const key = this.records.get(SIGNING_KEY, id)
     if (key === undefined) return undefined
@@ -58,18 +62,18 @@ export class SigningKeys {
   }
 
   /**
-   * Creates a key if the newest is a day old or there is none, and deletes the keys whose tokens
-   * have all expired. Rejects like `RecordStore.put`.
+   * Creates a key if there is none or the newest is a day old, and deletes the keys whose tokens
+   * have all expired. Rejects if `RecordStore.put` does.
    */
   async rotate(nowMs: number, tokenLifetimeMs: number): Promise<void> {
-    // A key that a fast clock has dated ahead must not hold up the rotation until that date.
+    // Ignore keys dated far in the future by a skewed clock, which would block rotation until then.
     const keys = this.byAge().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
     if ((keys.at(-1)?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
       const value = { secret: randomBytes(32).toString('base64url'), createdAtMs: nowMs }
       await this.records.put(SIGNING_KEY, randomBytes(8).toString('hex'), value)
     }
-    // A key from before this time took over more than a token's lifetime ago, with PUBLISH_MS to
-    // spare. So the keys that are older than it have no valid tokens.
+    // A key created before this cutoff took over signing more than a token lifetime ago, with a
+    // margin of PROPAGATION_MS. Any older key therefore has no valid tokens left.
     const settledMs = nowMs - 2 * PUBLISH_MS - tokenLifetimeMs
     const outdated = keys.filter(({ value }) => value.createdAtMs <= settledMs).slice(0, -1)
     for (const { key } of outdated) await this.records.delete(SIGNING_KEY, key)

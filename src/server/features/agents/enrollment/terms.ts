@@ -1,16 +1,21 @@
 import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
 import { endpointIdError } from '../../../../net/endpoint-id.ts'
 
-/** The patterns of one agent, with the shared ones. Each of its tokens carries them all. */
+/**
+ * The maximum number of patterns per agent, including shared ones. Every token carries all of them.
+ */
 export const PATTERNS_MAX = 16
 
-/** The terms of an agent: where it may listen, and its labels. */
+/** An agent's attributes: the endpoints that it may listen on, and its labels. */
 interface Terms {
   readonly listen?: readonly string[] | undefined
   readonly labels?: Readonly<Record<string, string>> | undefined
 }
 
-/** What is wrong with the terms; undefined if they are valid. `{name}` is a longest name. */
+/**
+ * Returns a validation error, or undefined if the attributes are valid. `{name}` is checked as if
+ * it expanded to the longest possible name.
+ */
 export function mistakeInTerms(terms: Terms, tenantId: string): string | undefined {
   const { listen = [], labels = {} } = terms
   if (listen.length > PATTERNS_MAX) {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FailureLimit } from './token-exchange.ts'
 
-test('FailureLimit: ten failures stop only their address, for the rest of a second', () => {
+test('FailureLimiter: ten failures block only that address, and only for the rest of the second', () => {
   const limit = new FailureLimit()
   for (let i = 0; i < 9; i++) limit.add('a', 0)
   expect(limit.isExceeded('a', 0)).toBe(false)

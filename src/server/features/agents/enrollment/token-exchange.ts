@@ -36,18 +36,18 @@ const REMOVED = forbidden(REMOVED_TEXT)
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
-/** A refusal is logged at most once in this time for each address and reason. */
+/** A refusal is logged at most once per interval for each address and reason. */
 const REPEAT_MS = 60_000
 
 /**
- * Serves `/piko/v1/enroll`, whose protocol protocol/enrollment.ts describes. A GET returns a
+ * Serves `/piko/v1/enroll` (see protocol/enrollment.ts for the protocol). A GET returns a
  * challenge. A POST goes through these checks:
  *
- *     fresh challenge? ─▶ signed? ─▶ key pair enrolled? ─yes─▶ its name? approved? ─▶ token
+ *     fresh challenge? ─▶ signed? ─▶ key pair enrolled? ─yes─▶ same name? approved? ─▶ token
  *                                          └─no─▶ Registrar ─────▲
  *
- * The checks of an enrolled agent read only this process's memory. So it gets its tokens even while
- * the other nodes or the database are unreachable.
+ * For an enrolled agent, the checks only read this process's memory. The agent therefore gets
+ * tokens even while other nodes or the database are unreachable.
  */
 export class TokenExchange {
   tokenLifetimeMs: number
@@ -65,7 +65,7 @@ export class TokenExchange {
     this.tokenLifetimeMs = node.config.upstream.enrollment.tokenLifetimeMs
     this.results = node.metrics.counterFamily(
       'piko_enrollment_requests_total',
-      'Requests of agents to enroll or for their next token.',
+      'Agent requests to enroll or to renew a token.',
       ['result'],
     )
     for (const result of RESULTS) this.results.with(result)
@@ -99,12 +99,13 @@ export class TokenExchange {
     return refusalOf(found, request.name) ?? this.issue(found, request)
   }
 
-  /** Checks the challenge and the signature, and enrolls the key pair if it is new. */
+  /** Verifies the challenge and the signature, and enrolls the key pair if it is new. */
   private async identify(request: TokenRequest, address: string): Promise<Enrolled | Refusal> {
     const { name, public_key: publicKey, join_key: joinKey } = request
     const { calls, nodeId, logger } = this.node
     const known = this.roster.withPublicKey(publicKey)
-    // The limit spares enrolled agents, which may share a NAT address with one that keeps failing.
+    // Enrolled agents are exempt from the rate limit, since they may be behind the same NAT as a
+    // failing client.
     if (known === undefined && this.failures.isExceeded(address, performance.now())) return TOO_MANY
     if (!isFreshChallenge(request.challenge, this.keys, Date.now())) {
       return temporaryRefusal(403, 'the challenge is too old, or not of this cluster')
@@ -129,7 +130,7 @@ export class TokenExchange {
     return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: receiptOf(enrolled) }
   }
 
-  /** Counts a refusal in the metric and in the limit of failures, and logs it. */
+  /** Records a refusal in the metric and the failure rate limiter, and logs it. */
   private countRefusal(refusal: Refusal, address: string): void {
     const { status, error: reason } = refusal
     const result = resultOf(refusal)
@@ -142,7 +143,7 @@ export class TokenExchange {
   }
 }
 
-/** Refuses an enrolled agent that asks under another name, or that still waits for approval. */
+/** Rejects an enrolled agent that uses a different name or is still awaiting approval. */
 function refusalOf({ key, agent }: Enrolled, askedName: string): Refusal | undefined {
   const { name } = splitAgentKey(key)
   if (name !== askedName) return { status: 409, error: enrolledAsText(name) }
@@ -166,17 +167,18 @@ const parseShape = shaped({
   receipt: 'object?',
 })
 
-/** The body of a POST. */
+/** The body of a POST request. */
 type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
 
 /**
- * 32 bytes in base64url. The two spare bits of the last character must be 0 (RFC 4648 §3.5). Keys
- * are compared as text, so a removed key could otherwise enroll again in another spelling.
+ * 32 bytes in canonical base64url: the two unused bits of the last character must be 0 (RFC 4648
+ * §3.5). Keys are compared as strings, so a removed key could otherwise re-enroll under a different
+ * encoding.
  */
 const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
 const WORD = /^[\w-]{0,64}$/
 
-/** Returns the request, or a text that says what is wrong with it. */
+/** Returns the parsed request, or a validation error message. */
 function parseTokenRequest(body: string): TokenRequest | string {
   const request = parseShape(jsonOf(body))
   if (request === undefined) {
@@ -197,14 +199,15 @@ function isSigned(request: TokenRequest): boolean {
 }
 
 /**
- * How far the time in a challenge may be from now. Challenges are not stored, so a signed request
- * can be replayed for this long. The clocks of the nodes must differ by less.
+ * The maximum difference between a challenge's timestamp and the current time. Challenges are
+ * stateless, so a signed request can be replayed for this long. Clock skew between nodes must stay
+ * below it.
  */
 const CHALLENGE_MS = 120_000
 
 const CHALLENGE = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
 
-/** Returns `<key id>.<time>.<signature>`, which any node can check without having stored it. */
+/** Returns `<key id>.<time>.<signature>`, which any node can verify without stored state. */
 export function makeChallenge({ id, sign }: Signer, nowMs: number): string {
   return `${id}.${nowMs}.${sign(signedPart(String(nowMs)))}`
 }
@@ -215,7 +218,10 @@ export function isFreshChallenge(challenge: string, keys: SigningKeys, nowMs: nu
   return isFresh && keys.verify(id, signedPart(time), signature) === true
 }
 
-/** The same keys sign tokens. No token has this prefix, so neither passes for the other. */
+/**
+ * Adds a prefix for domain separation. The same keys also sign tokens, which never have this
+ * prefix, so a challenge cannot be used as a token or vice versa.
+ */
 function signedPart(time: string): string {
   return `challenge ${time}`
 }
@@ -223,7 +229,10 @@ function signedPart(time: string): string {
 const FAILURES_PER_SECOND = 10
 const ADDRESSES_MAX = 10_000
 
-/** Limits the failed requests of each address. Successes do not count: a fleet may share one. */
+/**
+ * Rate-limits failed requests per client IP. Successful requests are not counted, since a whole
+ * fleet may share one address.
+ */
 export class FailureLimit {
   private readonly counters = new BoundedMap<string, WindowCounter>(ADDRESSES_MAX)
 

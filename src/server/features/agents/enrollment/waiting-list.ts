@@ -17,16 +17,21 @@ import {
 } from './admission.ts'
 import { joinKeyId } from './join-key.ts'
 
-/** An entry ends this long after it was written, unless its agent keeps asking. */
+/** An entry expires this long after it was written, unless its agent keeps retrying. */
 const KEPT_MS = 900_000
-/** For this long after an entry was written, its agent is told to wait without a new decision. */
+/**
+ * For this long after an entry is written, its agent is told to keep waiting without a new
+ * decision.
+ */
 const DECIDED_MS = 300_000
-/** One address, or one IPv6 /64, can fill only this much of the list. */
+/** The maximum number of entries per IP address or IPv6 /64. */
 const PER_ADDRESS_MAX = 100
 
 const FULL = temporaryRefusal(429, 'too many agents wait for approval', 10)
 
-/** The CANDIDATE records: the re-imaged and forgotten agents that wait for an operator. */
+/**
+ * Manages the CANDIDATE records: re-imaged and forgotten agents that await an operator's approval.
+ */
 export class WaitingList {
   private readonly node: Pick<NodeServices, 'records' | 'events' | 'logger'>
 
@@ -34,7 +39,10 @@ export class WaitingList {
     this.node = node
   }
 
-  /** The response to an applicant that was listed a short time ago; undefined for any other. */
+  /**
+   * Returns the "pending" refusal if this request was recently added to the list, or else
+   * undefined.
+   */
   recall(applicant: Applicant, keys: readonly string[], nowMs: number): Refusal | undefined {
     const { records } = this.node
     for (const key of keys) {
@@ -48,8 +56,9 @@ export class WaitingList {
   }
 
   /**
-   * Lists a candidate or renews its entry, and resolves with the response to it. The first key pair
-   * keeps the place of a name, so that an operator approves the one that was shown.
+   * Adds a candidate or renews its entry, and returns the refusal to send. The first key pair to
+   * request a name keeps its entry, so that an operator approves the same key pair that was
+   * displayed.
    */
   async add(applicant: Applicant, admitted: Admitted, nowMs: number): Promise<Refusal> {
     const { records } = this.node
