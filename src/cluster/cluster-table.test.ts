@@ -19,7 +19,7 @@ function chosenShare(table: ClusterTable, endpoint: string, id: string): number 
   return picks.filter((pick) => pick === id).length / picks.length
 }
 
-test('ClusterTable: chooses a node that serves the endpoint, never this one', () => {
+test('ClusterTable: selects a peer that serves the endpoint, never the local node', () => {
   const table = newTable()
   table.upserted('me', endpointKey(asRouteKey('shop')), '3', 0)
   expect(table.choose(asRouteKey('shop'), 0)).toBeUndefined()
@@ -29,7 +29,7 @@ test('ClusterTable: chooses a node that serves the endpoint, never this one', ()
   expect(table.localNode.endpoints.get(asRouteKey('shop'))).toBe(3)
 })
 
-test('an endpoint counts once, while one of its nodes can be reached', () => {
+test('ClusterTable: counts an endpoint once, as long as one of its nodes is reachable', () => {
   const table = newTable()
   table.upserted('me', endpointKey(asRouteKey('shop')), '3', 0)
   serve(table, 'n2', 'shop')
@@ -43,7 +43,7 @@ test('an endpoint counts once, while one of its nodes can be reached', () => {
   expect(table.endpointCount).toBe(1)
 })
 
-test('ClusterTable: chooses a node with more upstreams more often', () => {
+test('ClusterTable: selects nodes in proportion to their upstream count', () => {
   const table = newTable()
   serve(table, 'n2', 'shop', 9)
   serve(table, 'n3', 'shop', 1)
@@ -51,7 +51,7 @@ test('ClusterTable: chooses a node with more upstreams more often', () => {
   expect(chosenShare(table, 'shop', 'n2')).toBeGreaterThan(0.75)
 })
 
-test('ClusterTable: avoids a node with many requests in flight from here', () => {
+test('ClusterTable: avoids a node with many in-flight requests', () => {
   let busy = 5
   const table = newTable((id) => (id === 'n2' ? busy : 0))
   serve(table, 'n2', 'shop')
@@ -61,7 +61,7 @@ test('ClusterTable: avoids a node with many requests in flight from here', () =>
   expect(chosenShare(table, 'shop', 'n2')).toBeGreaterThan(0.3)
 })
 
-test('ClusterTable: excludes tried, unreachable and left nodes; ejected ones are last', () => {
+test('ClusterTable: skips tried, unreachable and departed nodes, and uses ejected nodes as a last resort', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   expect(table.choose(asRouteKey('shop'), 0, { triedNodes: new Set(['n2']) })).toBeUndefined()
@@ -79,7 +79,7 @@ test('ClusterTable: excludes tried, unreachable and left nodes; ejected ones are
   expect(table.choose(asRouteKey('shop'), 2_000)).toBeUndefined()
 })
 
-test('ClusterTable: serviceUnreachable ejects a node for that endpoint only', () => {
+test('ClusterTable: recordServiceFailure ejects a node for that endpoint only', () => {
   const table = newTable()
   for (const id of ['n2', 'n3']) for (const endpoint of ['shop', 'wiki']) serve(table, id, endpoint)
   table.serviceUnreachable('n2', asRouteKey('shop'), 0)
@@ -91,7 +91,7 @@ test('ClusterTable: serviceUnreachable ejects a node for that endpoint only', ()
   expect(table.choose(asRouteKey('shop'), 1_000, { triedNodes, healthyOnly: true })?.id).toBe('n2')
 })
 
-test('ClusterTable: disappearedRecently holds for two seconds after the last owner is gone', () => {
+test('ClusterTable: disappearedRecently is true for two seconds after the last upstream disconnects', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   serve(table, 'n3', 'shop')
@@ -105,7 +105,7 @@ test('ClusterTable: disappearedRecently holds for two seconds after the last own
   expect(table.disappearedRecently(asRouteKey('shop'), 300)).toBe(false)
 })
 
-test('ClusterTable: the endpoints of a node that left have disappeared recently', () => {
+test('ClusterTable: marks the endpoints of a departed node as recently disappeared', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   table.left('n2', 100)
@@ -113,7 +113,7 @@ test('ClusterTable: the endpoints of a node that left have disappeared recently'
   expect(table.node('n2')?.endpoints.size).toBe(0)
 })
 
-test('ClusterTable: an endpoint has TLS of its own while a node says so', () => {
+test('ClusterTable: marks an endpoint as TLS passthrough while any node advertises it as such', () => {
   const table = newTable()
   const shop = asRouteKey('shop')
   for (const id of ['n2', 'n3', 'n4']) {
@@ -128,7 +128,7 @@ test('ClusterTable: an endpoint has TLS of its own while a node says so', () => 
   expect([table.tlsEndpoints.has(shop), table.tlsEndpoints.size]).toEqual([false, 0])
 })
 
-test('ClusterTable: reads addresses from keys; ignores unknown keys and malformed counts', () => {
+test('ClusterTable: parses addresses from gossip keys and ignores unknown keys and malformed counts', () => {
   const table = newTable()
   table.joined('n2', '10.0.0.2:1', 0)
   table.upserted('n2', 'proxy_addr', '10.0.0.2:8000', 0)
@@ -145,7 +145,7 @@ test('ClusterTable: reads addresses from keys; ignores unknown keys and malforme
   expect(table.node('n2')?.endpoints.size).toBe(0)
 })
 
-test('ClusterTable: a node that joins again has announced nothing yet', () => {
+test('ClusterTable: resets the state of a node that rejoins', () => {
   const table = newTable()
   table.joined('n2', 'n2:1', 0)
   expect(table.node('n2')).toMatchObject({ relayVersion: 1, features: new Set() })
@@ -153,12 +153,12 @@ test('ClusterTable: a node that joins again has announced nothing yet', () => {
   table.upserted('n2', FEATURES_KEY, 'avoid-node flies', 0)
   const announced = { relayVersion: 2, features: new Set(['avoid-node', 'flies']) }
   expect(table.node('n2')).toMatchObject(announced)
-  // The older build is a new process under the same id.
+  // The node restarts with an older release under the same ID.
   table.joined('n2', 'n2:1', 0)
   expect(table.node('n2')).toMatchObject({ relayVersion: 1, features: new Set() })
 })
 
-test('ClusterTable: the features of a node are those of both keys', () => {
+test("ClusterTable: merges a node's features from both gossip keys", () => {
   const table = newTable()
   table.joined('n2', 'n2:1', 0)
   table.upserted('n2', LATER_FEATURES_KEY, 'swims', 0)
@@ -168,7 +168,7 @@ test('ClusterTable: the features of a node are those of both keys', () => {
 })
 
 test.each(['', ' ', 'Avoid', 'a  b', 'a b ', 'a,b', '"a"', `a ${'x'.repeat(33)}`])(
-  'ClusterTable: malformed features announce nothing: %j',
+  'ClusterTable: treats a malformed feature list as empty: %j',
   (value) => {
     const table = newTable()
     table.joined('n2', 'n2:1', 0)
@@ -178,7 +178,7 @@ test.each(['', ' ', 'Avoid', 'a  b', 'a b ', 'a,b', '"a"', `a ${'x'.repeat(33)}`
 )
 
 test.each(['', '0', '-1', '1.5', '100', 'two'])(
-  'ClusterTable: a malformed relay version counts as the first one: %j',
+  'ClusterTable: treats a malformed relay version as version 1: %j',
   (value) => {
     const table = newTable()
     table.joined('n2', 'n2:1', 0)
@@ -187,7 +187,7 @@ test.each(['', '0', '-1', '1.5', '100', 'two'])(
   },
 )
 
-test('ClusterTable: endpoint ids may be names of object properties', () => {
+test('ClusterTable: supports endpoint IDs that are also Object property names', () => {
   const table = newTable()
   serve(table, 'n2', '__proto__')
   serve(table, 'n2', 'constructor')
@@ -202,7 +202,7 @@ const step = fc.record({
   count: fc.nat({ max: 3 }),
 })
 
-test('ClusterTable: candidates agree with the nodes after events in any order', () => {
+test('ClusterTable: candidates stay consistent with node state after events in any order', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const table = newTable()
@@ -212,7 +212,9 @@ test('ClusterTable: candidates agree with the nodes after events in any order', 
         else if (what === 'set')
           table.upserted(id, endpointKey(asRouteKey(endpoint)), String(count), nowMs)
         else if (what === 'delete') table.deleted(id, endpointKey(asRouteKey(endpoint)), nowMs)
-        else table[what](id, nowMs)
+        else if (what === 'unreachable') table.unreachable(id, nowMs)
+        else if (what === 'left') table.left(id, nowMs)
+        else table.expired(id, nowMs)
         for (const name of ['a', 'b', 'c']) {
           const expected = [...table.nodes()]
             .filter((node) => node.id !== 'me' && node.status === 'reachable')
@@ -226,7 +228,7 @@ test('ClusterTable: candidates agree with the nodes after events in any order', 
   )
 })
 
-test('ClusterTable: a label is its own id, its lower-case form, or the only variant', () => {
+test('ClusterTable: resolves a host label by exact match, then lowercase, then a unique case variant', () => {
   const table = newTable()
   for (const id of ['Shop', 'shop', 'Wiki', 'LAB', 'Lab']) serve(table, 'n2', id)
   const found = ['Shop', 'SHOP', 'wiki', 'WIKI', 'lab', 'Lab', 'None'].map((label) =>
@@ -235,27 +237,27 @@ test('ClusterTable: a label is its own id, its lower-case form, or the only vari
   expect(found).toEqual(['Shop', 'shop', 'Wiki', 'Wiki', undefined, 'Lab', 'none'])
 })
 
-test('ClusterTable: finds case variants with the same prefix only', () => {
+test('ClusterTable: finds case variants only under the same prefix', () => {
   const table = newTable()
   for (const id of ['t/Shop', 'T/Shop', 'Shop']) serve(table, 'n2', id)
   expect(table.endpointOfLabel('t/', 'shop', 0)).toBe('Shop')
   expect(table.caseVariants('t/', 'SHOP')).toEqual(['Shop'])
 })
 
-test('ClusterTable: a variant that disappeared is found while it is remembered', () => {
+test('ClusterTable: still resolves a case variant that disappeared recently', () => {
   const table = newTable()
   serve(table, 'n2', 'Shop')
   table.deleted('n2', endpointKey(asRouteKey('Shop')), 1_000)
   expect(table.endpointOfLabel('', 'shop', 2_000)).toBe('Shop')
   expect(table.endpointOfLabel('', 'shop', 9_000)).toBe('shop')
-  // The next endpoint that disappears removes the old one; served again, it is found again.
+  // The next endpoint to disappear evicts the old one, which resolves again once it is served.
   serve(table, 'n2', 'other')
   table.deleted('n2', endpointKey(asRouteKey('other')), 9_000)
   serve(table, 'n2', 'Shop')
   expect(table.endpointOfLabel('', 'shop', 9_000)).toBe('Shop')
 })
 
-test('ClusterTable: its watcher hears of endpoints and nodes that come and go', () => {
+test('ClusterTable: notifies watchers when endpoints and nodes are added or removed', () => {
   const table = newTable()
   const heard: string[] = []
   table.watch({
@@ -263,7 +265,7 @@ test('ClusterTable: its watcher hears of endpoints and nodes that come and go', 
     nodeForgotten: (id) => heard.push(`${id} forgotten`),
     endpointChanged: (routeKey, isServed) => heard.push(`${routeKey} ${isServed}`),
   })
-  /** What the watcher heard of `change`. */
+  /** Returns the watcher notifications caused by `change`. */
   const newly = (change: () => void): string[] => {
     change()
     return heard.splice(0)

@@ -14,7 +14,8 @@ export interface ClusterTableConfig {
   readonly disappearedMemoryMs: number
   readonly disappearedEndpointsMax: number
   /**
-   * How long a node is ejected after its relay session failed. Doubles with each further failure.
+   * How long a node is ejected after its relay session fails. Doubles with each consecutive
+   * failure.
    */
   readonly ejectMs: number
   readonly ejectMaxMs: number
@@ -27,27 +28,27 @@ export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
   ejectMaxMs: 30_000,
 }
 
-/** The functions that the table needs from its caller. */
+/** Dependencies that the caller injects into the table. */
 export interface ClusterTableSources {
   readonly random: Random
-  /** Requests and connections in flight from here to a node. */
+  /** Returns the number of in-flight requests and connections from the local node to a peer. */
   readonly inFlight: (nodeId: string) => number
 }
 
-/** Restricts the choice of a node. */
+/** Constraints on node selection. */
 export interface NodeSearch {
   readonly triedNodes: ReadonlySet<string>
   /** Whether ejected nodes are excluded even when no other node is left. */
   readonly healthyOnly?: boolean
 }
 
-/** Hears of changes after they happened, and of some more than once. */
+/** Notified after the table changes. The same change may be reported more than once. */
 export interface ClusterTableWatcher {
-  /** The status of a node, its address or whether it leaves may have changed. */
+  /** Called when a node's status, address or `isLeaving` flag may have changed. */
   nodeChanged(node: ClusterNode): void
-  /** A node is no longer known. */
+  /** Called when a node is removed from the table. */
   nodeForgotten(id: string): void
-  /** Whether an endpoint has an upstream on a reachable node may have changed. */
+  /** Called when an endpoint may have gained its first or lost its last reachable upstream. */
   endpointChanged(routeKey: RouteKey, isServed: boolean): void
 }
 
@@ -56,44 +57,47 @@ const NOTHING_TRIED: NodeSearch = { triedNodes: new Set() }
 const NO_NODES: ReadonlySet<ClusterNode> = new Set()
 
 /**
- * The routing table: which node serves which endpoint.
+ * The routing table, which tracks the endpoints that each node serves.
  *
  *     nodes    n1 ─▶ reachable,   { shop: 2, wiki: 1 }         from gossip
  *              n2 ─▶ unreachable, { shop: 1 }
  *     owners   shop ─▶ n1, n2      wiki ─▶ n1                  the inverse
  *
- * The local node is listed but never chosen: the router tries local upstreams before the table, and
- * a request goes to another node at most once.
+ * The local node is listed but never selected. The router tries local upstreams before it consults
+ * the table, and a request is relayed over at most one hop.
  */
 export class ClusterTable {
   /**
-   * Nodes whose relay session failed. A node that gossip reports as reachable again is no longer
-   * ejected.
+   * Nodes that are ejected because their relay session failed. The ejection is cleared when gossip
+   * reports the node as reachable again.
    */
   readonly ejections: OutlierEjection<string>
-  /** Pairs of node and endpoint for which the node's upstreams could not reach their service. */
+  /** Ejected (node, endpoint) pairs: the node's upstreams could not reach their service. */
   private readonly declines: OutlierEjection<string>
   private readonly local: NodeRecord
   private readonly random: Random
-  /** Requests and connections in flight from here to a node. */
+  /** Returns the number of in-flight requests and connections from the local node to a peer. */
   private readonly inFlight: (nodeId: string) => number
   private readonly nodesById = new Map<string, NodeRecord>()
   private readonly owners = new Map<RouteKey, Set<NodeRecord>>()
-  /** The listeners of endpoints whose upstreams are not all alike. */
+  /** Per-listener routing data for endpoints whose upstreams are not interchangeable. */
   readonly listeners = new ListenerTable({
     node: (id) => this.nodesById.get(id),
     owners: (routeKey) => this.owners.get(routeKey) ?? NO_NODES,
   })
   private readonly disappeared: DisappearedEndpoints
-  /** The names of endpoints that are served or disappeared recently. */
+  /** Case-insensitive index of the endpoints that are served or disappeared recently. */
   private readonly names = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
   private readonly hosts = new HostClaims()
-  /** Endpoints that clients reach by TLS connections which pass through. */
+  /** Endpoints that use TLS passthrough. */
   readonly tlsEndpoints = new MarkedEndpoints()
-  /** Endpoints of which a node has only upstreams that serve no HTTP. */
+  /** Endpoints for which some node has only TCP (non-HTTP) upstreams. */
   readonly tcpEndpoints = new MarkedEndpoints()
-  /** For each network service, the network whose tunnels carry it: it has none of its own. */
+  /**
+   * Maps each network service to the network whose tunnels carry its traffic. A network service has
+   * no tunnels of its own.
+   */
   readonly networkOf = new Map<RouteKey, RouteKey>()
 
   constructor(
@@ -122,7 +126,7 @@ export class ClusterTable {
     return this.local
   }
 
-  /** Sets the address at which other nodes reach this one, once its gossip port is open. */
+  /** Sets the local node's advertised gossip address. Called once the gossip port is bound. */
   settle(gossipAddress: string): void {
     this.local.gossipAddress = gossipAddress
   }
@@ -131,13 +135,14 @@ export class ClusterTable {
     this.watchers.push(watcher)
   }
 
-  /** All nodes, the local one first. */
+  /** Returns all nodes, starting with the local node. */
   nodes(): Iterable<ClusterNode> {
     return this.nodesById.values()
   }
 
   /**
-   * The number of nodes that upstreams can move to, including the local one unless it is leaving.
+   * The number of reachable nodes that are not leaving, including the local node. Upstreams can
+   * reconnect to these nodes.
    */
   get stayingCount(): number {
     let count = 0
@@ -147,7 +152,7 @@ export class ClusterTable {
     return count
   }
 
-  /** How many endpoints have an upstream on a node that can be reached. */
+  /** The number of endpoints that have an upstream on a reachable node. */
   get endpointCount(): number {
     let count = 0
     for (const routeKey of this.owners.keys()) count += Number(this.isServed(routeKey))
@@ -158,12 +163,16 @@ export class ClusterTable {
     return this.nodesById.get(id)
   }
 
-  /** The reachable nodes with an upstream of the endpoint, the local one included. */
+  /**
+   * Returns the reachable nodes, including the local node, that have an upstream for the endpoint.
+   */
   servedBy(routeKey: RouteKey): readonly ClusterNode[] {
     return [...(this.owners.get(routeKey) ?? [])].filter(({ status }) => status === 'reachable')
   }
 
-  /** False only if the endpoint has upstreams, and all have said that they read no HTTP. */
+  /**
+   * Returns false only if the endpoint has upstreams and all of them are TCP or TLS passthrough.
+   */
   mayServeHttp(routeKey: RouteKey): boolean {
     const nodes = this.servedBy(routeKey)
     const marks = [this.tcpEndpoints, this.tlsEndpoints]
@@ -171,24 +180,27 @@ export class ClusterTable {
     return nodes.length === 0 || !nodes.every(isMarked)
   }
 
-  /** The tunnels of a node, as this one knows them. */
+  /** Returns a node's tunnel count according to the local table. */
   tunnelCountOf({ endpoints }: ClusterNode): number {
     let total = 0
     for (const [routeKey, count] of endpoints) if (!this.networkOf.has(routeKey)) total += count
     return total
   }
 
-  /** Nodes that can take a request for the endpoint now; never the local one. */
+  /** Returns the reachable peers that serve the endpoint. Never includes the local node. */
   candidates(routeKey: RouteKey): readonly ClusterNode[] {
     const owners = this.owners.get(routeKey)
     return owners === undefined ? [] : [...owners].filter((node) => this.isOpen(node))
   }
 
   /**
-   * The node to relay to. Two candidates are drawn, weighted by their number of upstreams; the one
-   * with fewer requests in flight per upstream wins (Mitzenmacher's power of two choices).
-   * `triedNodes` failed already. Leaving nodes are chosen only when no other is left, and so are
-   * ejected ones unless `healthyOnly` excludes them. Other workers of this node come first.
+   * Selects the node to relay a request to, using Mitzenmacher's power of two choices: two
+   * candidates are picked at random, weighted by upstream count, and the one with fewer in-flight
+   * requests per upstream wins.
+   *
+   * Nodes in `triedNodes` have already failed and are skipped. Leaving nodes are a last resort, as
+   * are ejected nodes unless `healthyOnly` excludes them. Other workers of the local node are
+   * preferred over remote nodes.
    */
   choose(
     routeKey: RouteKey,
@@ -209,16 +221,19 @@ export class ClusterTable {
     return this.loadOf(second, routeKey) < this.loadOf(first, routeKey) ? second : first
   }
 
-  /** The node's upstreams could not reach their service: other nodes are preferred for a while. */
+  /**
+   * Records that the node's upstreams could not reach their service, so that other nodes are
+   * temporarily preferred for this endpoint.
+   */
   serviceUnreachable(id: string, routeKey: RouteKey, nowMs: number): void {
     this.declines.failed(declineKey(id, routeKey), nowMs)
   }
 
   /**
-   * The endpoint that a label of a host name refers to: the endpoint with exactly that id, else the
-   * one with the id in lower case, else the only one that differs by case. Undefined if several
-   * differ by case. A label that matches no endpoint is returned in lower case. `prefix` stands
-   * before the label in the route keys.
+   * Resolves a hostname label to an endpoint ID. Tries an exact match, then the lowercase form,
+   * then a unique case-insensitive match. Returns undefined if the case-insensitive match is
+   * ambiguous, and the lowercase label if nothing matches. `prefix` is the part of the route key
+   * before the label.
    */
   endpointOfLabel(prefix: string, label: string, nowMs: number): string | undefined {
     const exact = asRouteKey(prefix + label)
@@ -234,17 +249,20 @@ export class ClusterTable {
     return found === undefined ? lower : found.slice(prefix.length)
   }
 
-  /** The endpoint for which a listener claims the host; `name` has the form of hostNameOf. */
+  /** Returns the endpoint whose listener claims the hostname. `name` must already be normalized. */
   claimantOf(name: string): RouteKey | undefined {
     return this.hosts.find(name, (id) => this.nodesById.get(id)?.status === 'reachable')
   }
 
-  /** The hosts that listeners claim: names and wildcards. */
+  /** Returns all hostnames and wildcards claimed by listeners. */
   claimedHosts(): Iterable<string> {
     return this.hosts.hosts()
   }
 
-  /** Other served ids that differ from this one by case only; `prefix` as above. */
+  /**
+   * Returns the served endpoint IDs that differ from `label` only by case. `prefix` is the part of
+   * the route key before the label.
+   */
   caseVariants(prefix: string, label: string): string[] {
     const key = asRouteKey(prefix + label)
     const lower = asRouteKey(prefix + label.toLowerCase())
@@ -253,19 +271,24 @@ export class ClusterTable {
       .map((other) => other.slice(prefix.length))
   }
 
-  /** Whether a request for an endpoint without upstreams should wait a moment for one. */
+  /**
+   * Whether the endpoint just lost its last upstream, in which case requests should wait briefly
+   * for a reconnect.
+   */
   disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
     return !this.isServed(routeKey) && this.disappeared.has(routeKey, nowMs)
   }
 
-  /** A node became known. It replaces an earlier node with the same id. */
+  /** Adds a node that joined the cluster, replacing any earlier node with the same ID. */
   joined(id: string, gossipAddress: string, nowMs: number): void {
     if (id === this.local.id) return
     this.expired(id, nowMs)
     this.nodesById.set(id, newRecord(id, gossipAddress))
   }
 
-  /** Another worker of this node serves, and takes relay sessions at the socket `path`. */
+  /**
+   * Adds another worker of the local node, which accepts relay sessions on the socket at `path`.
+   */
   workerJoined(id: string, path: string): void {
     this.nodesById.set(id, newRecord(id, path, true))
   }
@@ -286,7 +309,7 @@ export class ClusterTable {
     if (node !== undefined) this.clearEndpoints(node, nowMs)
   }
 
-  /** A node is forgotten. */
+  /** Removes an expired node and its endpoints. */
   expired(id: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node === this.local) return
@@ -296,7 +319,7 @@ export class ClusterTable {
     for (const watcher of this.watchers) watcher.nodeForgotten?.(id)
   }
 
-  /** A node set one of its keys; the local node reports its own keys here, too. */
+  /** Applies a gossip key that a node has set. Also called for the local node's keys. */
   upserted(id: string, key: string, value: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node.status === 'left') return
@@ -365,7 +388,7 @@ export class ClusterTable {
       this.tellOf(routeKey)
     } else if (node.endpoints.delete(routeKey)) {
       const owners = this.owners.get(routeKey)
-      assert(owners?.delete(node) === true, 'owners mirror the endpoints of nodes')
+      assert(owners?.delete(node) === true, 'the owners index must match the endpoints of each node')
       if (owners.size === 0) this.owners.delete(routeKey)
       this.noteIfDisappeared(routeKey, nowMs)
     }

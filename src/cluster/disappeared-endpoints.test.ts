@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 import { asRouteKey } from './route-key.ts'
 
-test('DisappearedEndpoints: the memory is bounded in number and in time', () => {
+test('DisappearedEndpoints: evicts entries by count and by age', () => {
   const disappeared = new DisappearedEndpoints({ rememberMs: 1_000, endpointsMax: 3 })
   for (let i = 0; i < 5; i++) disappeared.disappeared(asRouteKey(`e${i}`), i)
   expect(disappeared.size).toBe(3)
@@ -12,7 +12,7 @@ test('DisappearedEndpoints: the memory is bounded in number and in time', () => 
   expect(disappeared.size).toBe(1)
 })
 
-test('DisappearedEndpoints: an endpoint that disappears again is remembered from then on', () => {
+test('DisappearedEndpoints: restarts the TTL when an endpoint disappears again', () => {
   const disappeared = new DisappearedEndpoints({ rememberMs: 1_000, endpointsMax: 2 })
   disappeared.disappeared(asRouteKey('a'), 0)
   disappeared.disappeared(asRouteKey('b'), 100)

@@ -2,25 +2,25 @@ import { assert } from '../std/assert.ts'
 import type { RouteKey } from './route-key.ts'
 
 export interface DisappearedBounds {
-  /** How long an endpoint is remembered after its last upstream disconnected. */
+  /** How long an endpoint is tracked after its last upstream disconnects. */
   readonly rememberMs: number
   readonly endpointsMax: number
 }
 
 /**
- * Endpoints whose last upstream disconnected moments ago. Requests for them wait briefly, because
- * in a rolling restart the upstream reconnects to another node. Requests for other endpoints do not
- * wait.
+ * Tracks endpoints whose last upstream disconnected recently. Requests for these endpoints wait
+ * briefly, because during a rolling restart the upstream reconnects to another node. Requests for
+ * other endpoints without upstreams do not wait.
  */
 export class DisappearedEndpoints {
   private readonly bounds: DisappearedBounds
   private readonly forgot: (routeKey: RouteKey) => void
-  /** The time of each disconnect, oldest first. */
+  /** When each endpoint lost its last upstream, oldest first. */
   private readonly since = new Map<RouteKey, number>()
 
-  /** `forgot` is called for each endpoint that is no longer remembered and did not reappear. */
+  /** `onEvict` is called for each endpoint that is evicted without having reappeared. */
   constructor(bounds: DisappearedBounds, forgot: (routeKey: RouteKey) => void = () => {}) {
-    assert(bounds.endpointsMax > 0, 'a memory without room remembers nothing')
+    assert(bounds.endpointsMax > 0, 'endpointsMax must be positive')
     this.bounds = bounds
     this.forgot = forgot
   }

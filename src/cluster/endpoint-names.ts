@@ -1,8 +1,8 @@
 import type { RouteKey } from './route-key.ts'
 
 /**
- * Route keys with capital letters, by their lower-case form. Endpoint ids are case-sensitive, but
- * host names are not (RFC 9110 §4.2.3).
+ * Indexes route keys that contain uppercase letters by their lowercase form. Endpoint IDs are
+ * case-sensitive, but hostnames are not (RFC 9110 §4.2.3).
  *
  *     "foo-bar" ─▶ { "Foo-Bar", "FOO-bar" }
  */
@@ -22,7 +22,7 @@ export class EndpointNames {
     if (routeKeys?.delete(routeKey) === true && routeKeys.size === 0) this.byLowerCase.delete(lower)
   }
 
-  /** Route keys with capitals that differ from `routeKey` at most by case. */
+  /** Returns the indexed route keys that match `routeKey` case-insensitively. */
   variantsOf(routeKey: RouteKey): Iterable<RouteKey> {
     return this.byLowerCase.get(routeKey.toLowerCase()) ?? []
   }

@@ -5,18 +5,18 @@ import { asRouteKey } from './route-key.ts'
 const [blog, shop, wiki] = ['blog', 'shop', 'wiki'].map(asRouteKey) as [never, never, never]
 const ALL = () => true
 
-test('HostClaims: the lowest endpoint wins, whatever the order of claims', () => {
+test('HostClaims: the lowest route key wins regardless of claim order', () => {
   const claims = new HostClaims()
   claims.set('n2', 'app.example', wiki)
   claims.set('n1', 'app.example', shop)
   claims.set('n3', 'app.example', blog)
   expect(claims.find('app.example', ALL)).toBe(blog)
-  // n3 cannot be reached, then no node.
+  // First n3 is unreachable, then all nodes are.
   expect(claims.find('app.example', (nodeId) => nodeId !== 'n3')).toBe(shop)
   expect(claims.find('app.example', () => false)).toBe(blog)
 })
 
-test('HostClaims: a name goes before a wildcard', () => {
+test('HostClaims: an exact name takes precedence over a wildcard', () => {
   const claims = new HostClaims()
   claims.set('n1', '*.example', blog)
   claims.set('n1', 'app.example', shop)
@@ -25,7 +25,7 @@ test('HostClaims: a name goes before a wildcard', () => {
   expect(claims.find('example', ALL)).toBeUndefined()
 })
 
-test('HostClaims: a claim ends with its node, or when the node takes it back', () => {
+test('HostClaims: removes a claim when its node is removed or withdraws it', () => {
   const claims = new HostClaims()
   for (const host of ['a.example', 'b.example']) {
     claims.set('n1', host, shop)

@@ -2,11 +2,11 @@ import { findByHost } from '../std/host-name.ts'
 import type { RouteKey } from './route-key.ts'
 
 /**
- * The hosts that listeners claim for their endpoints, as nodes announce them. A host may be a name
- * or `*.example.com` (findByHost).
+ * Tracks the hostnames that listeners claim for their endpoints, as advertised by each node. A
+ * claim is an exact name or a wildcard such as `*.example.com` (see findByHost).
  *
  *     app.customer.com ─▶ { n1: shop, n2: shop }
- *     *.eu.example.com ─▶ { n1: wiki, n3: blog }      blog wins: every node decides alike
+ *     *.eu.example.com ─▶ { n1: wiki, n3: blog }      blog wins on every node
  */
 export class HostClaims {
   private readonly byHost = new Map<string, Map<string, RouteKey>>()
@@ -25,14 +25,14 @@ export class HostClaims {
     return this.byHost.keys()
   }
 
-  /** Forgets the claims of a node that is gone. */
+  /** Removes all claims of a node. */
   clear(nodeId: string): void {
     for (const host of this.byHost.keys()) this.delete(nodeId, host)
   }
 
   /**
-   * The endpoint that a host leads to: the lowest route key. The claims of a node that cannot be
-   * reached count only without others.
+   * Returns the endpoint for a hostname. If claims conflict, the lowest route key wins. Claims from
+   * unreachable nodes are used only if there are no others.
    */
   find(name: string, isReachable: (nodeId: string) => boolean): RouteKey | undefined {
     if (this.byHost.size === 0) return undefined

@@ -32,7 +32,7 @@ function drawn(targets: readonly ListenerTarget[], count: number): Map<string, n
   return counts
 }
 
-test('chooseListener: keys are spread evenly', () => {
+test('chooseListener: distributes affinity keys evenly', () => {
   const owners = ownersOf(FIVE)
   for (const { id } of FIVE) {
     const share = owners.filter((owner) => owner === id).length / KEYS.length
@@ -41,7 +41,7 @@ test('chooseListener: keys are spread evenly', () => {
   }
 })
 
-test('chooseListener: when a listener leaves, only its keys move', () => {
+test('chooseListener: remaps only the keys of a listener that is removed', () => {
   const before = ownersOf(FIVE)
   const after = ownersOf(FIVE.slice(1))
   const moved = before.filter((owner, i) => owner !== after[i])
@@ -53,7 +53,7 @@ test('chooseListener: the order of the listeners does not matter', () => {
   expect(ownersOf(FIVE.toReversed())).toEqual(ownersOf(FIVE))
 })
 
-test('chooseListener: each listener gets its weight of keys, and of requests without one', () => {
+test('chooseListener: distributes both keyed and unkeyed requests by weight', () => {
   const targets = [listener('stable', { weight: 90 }), listener('canary', { weight: 10 })]
   const keys = ownersOf(targets).filter((owner) => owner === 'canary').length / KEYS.length
   expect(keys).toBeCloseTo(0.1, 1)
@@ -61,7 +61,7 @@ test('chooseListener: each listener gets its weight of keys, and of requests wit
   expect(Math.abs(requests - 0.1)).toBeLessThan(0.02)
 })
 
-test('sharesOf: says how often chooseListener draws each listener', () => {
+test('computeTrafficFractions: matches how often chooseListener selects each listener', () => {
   const cases = [
     [listener('a', { weight: 90 }), listener('b', { weight: 10 }), listener('c', { priority: 2 })],
     [listener('a', { weight: 0 }), listener('b', { weight: 0 })],
@@ -76,7 +76,7 @@ test('sharesOf: says how often chooseListener draws each listener', () => {
   }
 })
 
-test('chooseListener: the lowest priority comes first, and weight 0 last', () => {
+test('chooseListener: prefers the lowest priority number and uses weight 0 as a last resort', () => {
   const targets = [
     listener('drained', { weight: 0 }),
     listener('standby', { priority: 2 }),

@@ -3,15 +3,15 @@ import type { ListenerTarget } from './listener-table.ts'
 import { scoreOf, unitOf } from './rendezvous.ts'
 
 export interface ListenerSearch {
-  /** The hash of what the requests that stay together have in common; undefined: any listener. */
+  /** The hash of the request's session affinity key, or undefined if any listener will do. */
   readonly keyHash: number | undefined
   readonly isUsable: (target: ListenerTarget) => boolean
 }
 
 /**
- * The listener for a request: among those that are usable the one with the lowest priority, and
- * among equals the one that the key belongs to, or one at random by weight. Listeners of weight 0
- * come last, after every priority.
+ * Selects the listener for a request. Among the usable listeners with the lowest priority number,
+ * it uses rendezvous hashing if there is an affinity key and weighted random selection otherwise.
+ * Listeners with weight 0 are a last resort, regardless of priority.
  */
 export function chooseListener(
   targets: readonly ListenerTarget[],
@@ -36,8 +36,8 @@ export function chooseListener(
 }
 
 /**
- * The part of the requests without a key that chooseListener gives to each target, in the order of
- * the targets; 0 to 1.
+ * Returns, for each target in order, the fraction (0 to 1) of requests without an affinity key that
+ * chooseListener sends to it.
  */
 export function sharesOf(targets: readonly ListenerTarget[]): readonly number[] {
   const best = Math.min(...targets.map(rankOf))
@@ -46,7 +46,7 @@ export function sharesOf(targets: readonly ListenerTarget[]): readonly number[] 
   return weights.map((weight) => weight / sum)
 }
 
-/** Above every priority. */
+/** Sorts after every priority. */
 const LAST_RANK = Number.MAX_SAFE_INTEGER
 
 function rankOf({ weight, priority }: ListenerTarget): number {

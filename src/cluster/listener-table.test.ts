@@ -7,7 +7,7 @@ const SHOP = asRouteKey('shop')
 const A = 'a'.repeat(32)
 const B = 'b'.repeat(32)
 
-/** A table of the node `me` that knows the nodes `n1` and `n2`. */
+/** Creates the table of node `me`, with peers `n1` and `n2`. */
 function world() {
   const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
   for (const id of ['n1', 'n2']) table.joined(id, `${id}:1`, 0)
@@ -21,13 +21,13 @@ function world() {
   return { table, tell, count, targets }
 }
 
-test('ListenerTable: endpoints whose upstreams are only counted have no listeners', () => {
+test('ListenerTable: has no entry for endpoints that only advertise an upstream count', () => {
   const { table, count } = world()
   count('n1', 2)
   expect(table.listeners.of(SHOP)).toBe(undefined)
 })
 
-test('ListenerTable: a listener is reached by all its nodes that are reachable', () => {
+test('ListenerTable: lists every reachable node that a listener is connected to', () => {
   const { table, tell, targets } = world()
   tell('n2', B, 'weight=100')
   tell('n1', B, 'weight=100')
@@ -46,7 +46,7 @@ test('ListenerTable: a listener is reached by all its nodes that are reachable',
   expect(targets()).toEqual([[A, ['me']]])
 })
 
-test('ListenerTable: the upstreams of a node that does not tell them apart are one target', () => {
+test('ListenerTable: aggregates the upstreams of a node without listener keys into one target', () => {
   const { table, tell, count } = world()
   tell('n1', A, 'weight=100')
   count('n1', 1)
@@ -61,7 +61,7 @@ test('ListenerTable: the upstreams of a node that does not tell them apart are o
   expect(table.listeners.of(SHOP)?.isUniform).toBe(false)
 })
 
-test('ListenerTable: while an endpoint is gone its affinity is still known, then forgotten', () => {
+test('ListenerTable: keeps the affinity mode of a disconnected endpoint until it is evicted', () => {
   const { table, tell, count } = world()
   tell('n1', A, 'weight=100&affinity=mcp')
   count('n1', 1)
@@ -69,12 +69,12 @@ test('ListenerTable: while an endpoint is gone its affinity is still known, then
   table.deleted('n1', endpointKey(SHOP), 0)
   table.deleted('n1', listenerKey({ routeKey: SHOP, listenerId: A }), 0)
   expect(table.listeners.of(SHOP)).toMatchObject({ affinity: 'mcp', targets: [] })
-  // Its upstreams are back, and none of them asks for an affinity.
+  // The upstreams have reconnected, and none of them requests session affinity.
   count('n2', 1)
   expect(table.listeners.of(SHOP)).toBe(undefined)
 })
 
-test('ListenerTable: of different affinities that of the lowest id counts', () => {
+test('ListenerTable: uses the affinity mode of the lowest listener ID when listeners disagree', () => {
   const { table, tell } = world()
   tell('n1', B, 'weight=100&affinity=mcp')
   tell('n2', A, 'weight=100&affinity=client')

@@ -5,45 +5,48 @@ import type { RouteKey } from './route-key.ts'
 
 /** A listener that requests can be sent to. */
 export interface ListenerTarget extends ListenerTraits {
-  /** '' for all upstreams of a node that does not tell them apart; their weight is the sum. */
+  /**
+   * The listener ID, or '' for a target that aggregates all upstreams of a node that does not
+   * advertise individual listeners. The weight of an aggregate target is the sum of its upstreams.
+   */
   readonly id: string
   readonly hash: number
-  /** The nodes that it has tunnels to, and that are reachable. At least one. */
+  /** The reachable nodes that this listener has tunnels to. Never empty. */
   readonly nodes: readonly ClusterNode[]
 }
 
-/** The listeners of an endpoint between which the choice is not free. */
+/** Routing data for an endpoint whose listeners are not interchangeable. */
 export interface EndpointListeners {
   readonly targets: readonly ListenerTarget[]
   /**
-   * The affinity that the listeners ask for; '' for none. If they differ, that of the lowest id
-   * counts.
+   * The session affinity mode that the listeners request, or '' for none. If they disagree, the
+   * listener with the lowest ID wins.
    */
   readonly affinity: string
-  /** All have the same weight and priority, so that those of this node are preferred. */
+  /** True if all targets have the same weight and priority, so local listeners can be preferred. */
   readonly isUniform: boolean
   readonly isNetwork: boolean
 }
 
 interface Endpoint {
-  /** The listeners that each node told of. */
+  /** The listeners that each node advertises, by node ID and then listener ID. */
   readonly byNode: Map<string, Map<string, ListenerTraits>>
-  /** Made when it is asked for, from the above and the state of the nodes. */
+  /** Cached view, built lazily from `byNode` and the node states. */
   view: EndpointListeners | undefined
-  /** The affinity that was asked for last: it still counts while the listeners are gone. */
+  /** The most recently requested affinity mode. It still applies while no listener is connected. */
   affinity: string
 }
 
-/** The table's view of the nodes. */
+/** The node lookups that ListenerTable needs. */
 export interface NodeSource {
   node(id: string): ClusterNode | undefined
-  /** The nodes with upstreams of the endpoint, in whatever state. */
+  /** Returns the nodes that have upstreams for the endpoint, regardless of node status. */
   owners(routeKey: RouteKey): Iterable<ClusterNode>
 }
 
 /**
- * The listeners of endpoints for which nodes tell them apart: those with an affinity, a weight, a
- * priority or rules for labels. All others are known by their number only.
+ * Tracks individual listeners for endpoints that use session affinity, weights, priorities or
+ * label-based routing. For all other endpoints, nodes gossip only an upstream count.
  *
  *     shop ─▶ n1 ─▶ { a: weight 100, b: weight 10 }        from gossip
  *             n2 ─▶ { a: weight 100 }
@@ -59,17 +62,22 @@ export class ListenerTable {
     this.nodes = nodes
   }
 
-  /** Calls `watcher` whenever a node has told of a listener, this one included. */
+  /**
+   * Calls `watcher` whenever any node, including the local node, advertises or removes a listener.
+   */
   watch(watcher: (routeKey: RouteKey) => void): void {
     this.watchers.push(watcher)
   }
 
-  /** Whether `of` has listeners. It turns true only with a call of the watchers. */
+  /**
+   * Whether `get` returns a value for the endpoint. Watchers are always notified when this becomes
+   * true.
+   */
   has(routeKey: RouteKey): boolean {
     return this.endpoints.has(routeKey)
   }
 
-  /** Undefined for endpoints whose upstreams are all alike. */
+  /** Returns the endpoint's listeners, or undefined if its upstreams are interchangeable. */
   of(routeKey: RouteKey): EndpointListeners | undefined {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return undefined
@@ -77,7 +85,7 @@ export class ListenerTable {
     return endpoint.view
   }
 
-  /** Whether a listener of another node asks for something that concerns the whole endpoint. */
+  /** Whether a listener on another node has routing options that affect the whole endpoint. */
   othersAskForMore(routeKey: RouteKey, ownNodeId: string): boolean {
     for (const [nodeId, listeners] of this.endpoints.get(routeKey)?.byNode ?? []) {
       if (nodeId !== ownNodeId && [...listeners.values()].some(asksForMore)) return true
@@ -104,30 +112,32 @@ export class ListenerTable {
     for (const watcher of this.watchers) watcher(routeKey)
   }
 
-  /** The node has no listeners any more. */
+  /** Removes all listeners of a node. */
   cleared(nodeId: string): void {
     for (const [routeKey, { byNode }] of this.endpoints) {
       if (byNode.delete(nodeId)) this.changed(routeKey)
     }
   }
 
-  /** The state of a node has changed. */
+  /** Invalidates all cached views. Called when a node's state changes. */
   nodesChanged(): void {
     for (const endpoint of this.endpoints.values()) endpoint.view = undefined
   }
 
-  /** The listeners of the endpoint have changed, or the number of its upstreams on a node. */
+  /**
+   * Invalidates the endpoint's cached view. Called when its listeners or upstream counts change.
+   */
   changed(routeKey: RouteKey): void {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return
     endpoint.view = undefined
-    // Either its upstreams are alike now, or it has none: then requests that wait for one keep
-    // their affinity.
+    // Drop the entry once the upstreams are interchangeable again. If the endpoint has no upstreams
+    // at all, keep the entry so that requests waiting for an upstream keep their affinity.
     const isServed = !isEmpty(this.nodes.owners(routeKey))
     if (endpoint.byNode.size === 0 && isServed) this.endpoints.delete(routeKey)
   }
 
-  /** The endpoint has been without upstreams for a while. */
+  /** Drops the entry of an endpoint that has had no upstreams for a while. */
   forget(routeKey: RouteKey): void {
     if (this.endpoints.get(routeKey)?.byNode.size === 0) this.endpoints.delete(routeKey)
   }
@@ -154,7 +164,10 @@ export class ListenerTable {
     }
   }
 
-  /** The upstreams of nodes that do not tell them apart: of earlier builds, or not yet. */
+  /**
+   * Yields one aggregate target for each node that does not advertise individual listeners, either
+   * because it runs an older release or because it has not done so yet.
+   */
   private *unnamed(
     routeKey: RouteKey,
     byNode: ReadonlyMap<string, unknown>,

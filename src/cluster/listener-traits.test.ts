@@ -12,7 +12,7 @@ const traits = fc.record({
     .map((labels) => new Map(Object.entries(labels))),
 })
 
-test('parseTraits: reads what formatTraits wrote, as far as it fits', () => {
+test('parseTraits: round-trips the output of formatTraits, except labels that do not fit', () => {
   fc.assert(
     fc.property(traits, (written) => {
       const text = formatTraits(written)
@@ -25,7 +25,7 @@ test('parseTraits: reads what formatTraits wrote, as far as it fits', () => {
   expect(parseTraits(formatTraits(PLAIN_TRAITS))).toEqual(PLAIN_TRAITS)
 })
 
-test('parseTraits: malformed and unknown members count as missing', () => {
+test('parseTraits: ignores malformed and unknown fields', () => {
   expect(parseTraits('')).toEqual(PLAIN_TRAITS)
   expect(parseTraits('weight=101&priority=x&affinity=%&later=1')).toEqual(PLAIN_TRAITS)
 })

@@ -1,14 +1,19 @@
-/** The wishes of a listener, and the labels that tell it from others of its endpoint. */
+/** A listener's routing options, and the labels that distinguish it within its endpoint. */
 export interface ListenerTraits {
-  /** Its part of the requests, relative to the others; 0 to 100. */
+  /** The load-balancing weight relative to the endpoint's other listeners, from 0 to 100. */
   readonly weight: number
-  /** Listeners with a higher number get requests only while all others are out of reach. */
+  /**
+   * Listeners with a higher number get requests only when no lower-numbered listener is available.
+   */
   readonly priority: number
-  /** The affinity that it asks for (protocol/affinity-mode.ts); '' for none. */
+  /** The requested session affinity mode (see protocol/affinity-mode.ts), or '' for none. */
   readonly affinity: string
-  /** It serves a network: a target that it cannot reach is tried at another listener. */
+  /**
+   * True if the listener serves a network. A target that it cannot reach is retried on another
+   * listener.
+   */
   readonly isNetwork?: boolean
-  /** The labels by which the nodes route. */
+  /** The labels that routing rules match on. */
   readonly labels: ReadonlyMap<string, string>
 }
 
@@ -24,20 +29,20 @@ export const PLAIN_TRAITS: ListenerTraits = {
   labels: NO_LABELS,
 }
 
-/** Whether the listener asks for something that concerns its whole endpoint. */
+/** Whether the listener has non-default options that affect routing for its whole endpoint. */
 export function asksForMore({ weight, priority, affinity, isNetwork }: ListenerTraits): boolean {
   if (isNetwork === true) return true
   return weight !== PLAIN_TRAITS.weight || priority !== PLAIN_TRAITS.priority || affinity !== ''
 }
 
-/** The limit of a value in gossip (gossip/config.ts). */
+/** The maximum length of a gossip value (see gossip/config.ts). */
 const CHARACTERS_MAX = 256
 const NETWORK = 'network=1'
 const LABEL_PREFIX = 'label.'
 
 /**
- * The value of a listener's gossip key: `weight=10&affinity=mcp&label.version=canary`. Defaults are
- * left out, except the weight, and so are labels for which there is no room.
+ * Serializes the traits as a gossip value, such as `weight=10&affinity=mcp&label.version=canary`.
+ * Omits default values other than the weight, and labels that do not fit.
  */
 export function formatTraits(traits: ListenerTraits): string {
   const { weight, priority, affinity, labels } = traits
@@ -52,13 +57,13 @@ export function formatTraits(traits: ListenerTraits): string {
   return text
 }
 
-/** Whether gossip has room for these labels, beside any weight and priority. */
+/** Whether these labels fit in a gossip value together with any weight and priority. */
 export function hasRoomFor(labels: ReadonlyMap<string, string>): boolean {
   const text = formatTraits({ weight: WEIGHT_MAX, priority: PRIORITY_MAX, affinity: '', labels })
   return parseTraits(text).labels.size === labels.size
 }
 
-/** Unknown members come from later versions, and malformed ones count as missing. */
+/** Parses a gossip value. Ignores malformed fields and unknown fields from newer releases. */
 export function parseTraits(text: string): ListenerTraits {
   let { weight, priority, affinity } = PLAIN_TRAITS
   const labels = new Map<string, string>()

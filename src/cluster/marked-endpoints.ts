@@ -1,11 +1,11 @@
 import type { RouteKey } from './route-key.ts'
 
-/** The endpoints with a certain trait, and the nodes that announced it. */
+/** The set of endpoints that have a given flag (TCP or TLS), and the nodes that advertise it. */
 export class MarkedEndpoints {
   private readonly nodes = new Map<RouteKey, Set<string>>()
   private readonly watchers: ((routeKey: RouteKey) => void)[] = []
 
-  /** Calls `watcher` whenever `has` may have changed. */
+  /** Calls `watcher` whenever the result of `has` may have changed. */
   watch(watcher: (routeKey: RouteKey) => void): void {
     this.watchers.push(watcher)
   }
@@ -34,7 +34,7 @@ export class MarkedEndpoints {
     for (const watcher of this.watchers) watcher(routeKey)
   }
 
-  /** The node is gone. */
+  /** Removes all flags that a node advertised. */
   clear(nodeId: string): void {
     for (const routeKey of this.nodes.keys()) this.delete(nodeId, routeKey)
   }

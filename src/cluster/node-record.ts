@@ -12,7 +12,7 @@ const NO_FEATURES: ReadonlySet<string> = new Set()
 
 type FeaturesKind = 'features' | 'later-features'
 
-/** A node in the ClusterTable, which changes it as gossip reports. */
+/** The mutable form of a ClusterNode, which ClusterTable updates from gossip events. */
 export interface NodeRecord extends ClusterNode {
   gossipAddress: string
   status: NodeStatus
@@ -21,7 +21,7 @@ export interface NodeRecord extends ClusterNode {
   adminTls: boolean
   relayVersion: number
   features: ReadonlySet<string>
-  /** The values of the two keys that `features` is made of. */
+  /** The raw values of the two gossip keys that are merged into `features`. */
   readonly announced: Record<FeaturesKind, string>
   isLeaving: boolean
   records: string
@@ -30,7 +30,7 @@ export interface NodeRecord extends ClusterNode {
   readonly endpoints: Map<RouteKey, number>
 }
 
-/** A node that has announced nothing yet. */
+/** Creates the record of a node that has not advertised any keys yet. */
 export function newRecord(id: string, gossipAddress: string, isWorker = false): NodeRecord {
   return {
     id,
@@ -51,7 +51,7 @@ export function newRecord(id: string, gossipAddress: string, isWorker = false): 
   }
 }
 
-/** The node announced one of the facts about itself. */
+/** Updates the node attribute that corresponds to a gossip key. */
 export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string): void {
   if (kind === 'proxy-address') node.proxyAddress = value
   else if (kind === 'admin-address') node.adminAddress = value
@@ -64,7 +64,7 @@ export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string):
   else if (kind === 'seeks-upstreams') node.seeksUpstreams = value === 'true'
 }
 
-/** The node took back what it had announced. */
+/** Resets a node attribute after its gossip key was deleted. */
 export function forgetFact(node: NodeRecord, kind: NodeKey['kind']): void {
   if (kind === 'relay-version') node.relayVersion = FIRST_RELAY_VERSION
   else if (kind === 'features' || kind === 'later-features') setFeatures(node, kind, '')

@@ -1,102 +1,116 @@
 import { asRouteKey, type RouteKey } from './route-key.ts'
 
-/** The status of a node in gossip. Only reachable nodes are routed to. */
+/** A node's membership status. Requests are routed only to reachable nodes. */
 export type NodeStatus = 'reachable' | 'unreachable' | 'left'
 
-// The gossip keys of a node. A new fact is a new key: older nodes store it, pass it on and do not
-// read it. The value of a known key keeps its form.
+// The gossip keys that a node advertises. Always add new data under a new key: older nodes store
+// and forward unknown keys without interpreting them. Never change the value format of an existing
+// key.
 
 export const PROXY_ADDRESS_KEY = 'proxy_addr'
 export const ADMIN_ADDRESS_KEY = 'admin_addr'
-/** Set by nodes whose admin port speaks TLS. */
+/** Set by nodes whose admin port uses TLS. */
 export const ADMIN_TLS_KEY = 'admin_tls'
-/** The newest version of the preamble that the node reads; without this key, version 1. */
+/** The highest relay preamble version that the node supports. Defaults to 1. */
 export const RELAY_VERSION_KEY = 'relay_version'
-/** The features of the node, separated by spaces (protocol/features.ts). */
+/** The node's features, separated by spaces (see protocol/features.ts). */
 export const FEATURES_KEY = 'features'
-/** The features that do not fit into the value of FEATURES_KEY. Nodes of 0.3.0 do not read it. */
+/** Overflow key for features that do not fit under FEATURES_KEY. Ignored by 0.3.0 nodes. */
 export const LATER_FEATURES_KEY = 'later_features'
-/** Set by a node that was told to stop: it serves its upstreams and accepts no new ones. */
+/** Set by a node that is shutting down. It still serves its upstreams but accepts no new ones. */
 export const LEAVING_KEY = 'leaving'
-/** A digest of the shared records that the node holds, and the counter of the newest one. */
+/** A digest of the node's replicated records, plus the version counter of the newest record. */
 export const RECORDS_KEY = 'records'
-/** A digest of the records of all kinds that RECORDS_KEY leaves out; only if the node has any. */
+/**
+ * A digest of the record kinds not covered by RECORDS_KEY. Set only if the node has such records.
+ */
 export const LATER_RECORDS_KEY = 'later_records'
-/** Whether the node wants upstreams of nodes that have more; see Rebalancer. */
+/** Whether the node is asking busier nodes to shed upstreams to it. See Rebalancer. */
 export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
-/** Its value is the endpoint's number of upstreams. */
+/** Prefix of the keys whose value is an endpoint's upstream count. */
 const ENDPOINT_PREFIX = 'endpoint:'
 const HOST_PREFIX = 'host:'
 const TLS_PREFIX = 'tls:'
 const TCP_PREFIX = 'tcp:'
 const LISTENER_PREFIX = 'listener:'
-/** The id of a listener: 32 hexadecimal digits. */
+/** Matches `listener:<listener ID>:<route key>`. A listener ID is 32 hex digits. */
 const LISTENER_KEY = /^listener:([0-9a-f]{32}):(.+)$/s
 
 export function endpointKey(routeKey: RouteKey): string {
   return ENDPOINT_PREFIX + routeKey
 }
 
-/** The key of a host that a listener claims; its value is the route key that the host leads to. */
+/**
+ * Returns the gossip key for a claimed hostname. Its value is the route key that serves the host.
+ */
 export function hostKey(host: string): string {
   return HOST_PREFIX + host
 }
 
-/** The key of an endpoint whose service has TLS of its own: TLS connections pass through. */
+/** Returns the gossip key that marks an endpoint as TLS passthrough. */
 export function tlsKey(routeKey: RouteKey): string {
   return TLS_PREFIX + routeKey
 }
 
-/** The key of an endpoint whose upstreams at the node have all announced that they are TCP. */
+/** Returns the gossip key that marks all of a node's upstreams for an endpoint as TCP. */
 export function tcpKey(routeKey: RouteKey): string {
   return TCP_PREFIX + routeKey
 }
 
 /**
- * The key of a listener whose endpoint has affinity or routes; its value says what the listener
- * asks for (listener-traits.ts).
+ * Returns the gossip key for a listener whose endpoint uses session affinity or routing rules. Its
+ * value holds the listener's routing options (see listener-traits.ts).
  */
 export function listenerKey({ routeKey, listenerId }: ListenerName): string {
   return `${LISTENER_PREFIX}${listenerId}:${routeKey}`
 }
 
-/** A listener of an endpoint. */
+/** Identifies one listener of an endpoint. */
 export interface ListenerName {
   readonly routeKey: RouteKey
   readonly listenerId: string
 }
 
 /**
- * A node, this one or another, and the endpoints whose upstreams it holds. Where a node has several
- * worker processes, each sees the others as nodes of their own.
+ * A local or remote node and the endpoints that it has upstreams for. If a node runs several worker
+ * processes, each worker sees the others as separate nodes.
  */
 export interface ClusterNode {
   readonly id: string
-  /** It is another worker of this node: nearer than any other node, and unknown to those. */
+  /**
+   * True for another worker of the local node. Workers are preferred over remote nodes and are not
+   * visible to them.
+   */
   readonly isWorker: boolean
   readonly gossipAddress: string
   readonly status: NodeStatus
-  /** '' until the node has announced it. */
+  /** Empty until the node has advertised its proxy address. */
   readonly proxyAddress: string
   readonly adminAddress: string
   readonly adminTls: boolean
-  /** The newest version of the preamble that the node reads. */
+  /** The highest relay preamble version that the node supports. */
   readonly relayVersion: number
-  /** The features that it announced. New messages are sent only to nodes that announced them. */
+  /**
+   * The features that the node advertises. Newer message types are sent only to nodes that
+   * advertise support for them.
+   */
   readonly features: ReadonlySet<string>
-  /** Whether it was told to stop. Other nodes are preferred. */
+  /** Whether the node is shutting down, in which case other nodes are preferred. */
   readonly isLeaving: boolean
-  /** A digest of the shared records that it holds; '' if it shares none. */
+  /** A digest of the node's replicated records, or '' if it does not replicate records. */
   readonly records: string
-  /** A digest of its records of the kinds of later releases; '' if it holds none. */
+  /** A digest of the node's records of kinds added in later releases, or '' if it has none. */
   readonly laterRecords: string
-  /** Whether nodes with more upstreams should send some here. */
+  /** Whether nodes with more upstreams should shed some to this node. */
   readonly seeksUpstreams: boolean
-  /** Route key → number of upstreams connected there, always at least 1. */
+  /** Maps each route key to the node's upstream count, which is always at least 1. */
   readonly endpoints: ReadonlyMap<RouteKey, number>
 }
 
-/** The status for operators. A node that announced its leave and then fell silent was not lost. */
+/**
+ * Returns the status shown to operators. A node that became unreachable after announcing its
+ * shutdown is reported as `left`, not as failed.
+ */
 export function reportedStatus({ status, isLeaving }: ClusterNode): NodeStatus {
   return status === 'unreachable' && isLeaving ? 'left' : status
 }
@@ -116,7 +130,7 @@ const KINDS = {
 
 type KeyKind = (typeof KINDS)[keyof typeof KINDS]
 
-/** A parsed key of a node. Unknown keys come from later versions and are ignored. */
+/** A parsed gossip key. Unknown keys come from newer releases and are ignored. */
 export type NodeKey =
   | { readonly kind: 'endpoint' | 'tls' | 'tcp'; readonly routeKey: RouteKey }
   | { readonly kind: 'host'; readonly host: string }
@@ -142,19 +156,22 @@ export function parseNodeKey(key: string): NodeKey {
   return { kind: Object.hasOwn(KINDS, key) ? KINDS[key as keyof typeof KINDS] : 'unknown' }
 }
 
-/** An upstream count as peers write it; 0 if malformed, so that the endpoint is not advertised. */
+/**
+ * Parses an advertised upstream count. Returns 0 if malformed, so the endpoint counts as not
+ * served.
+ */
 export function parseCount(value: string): number {
   return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : 0
 }
 
-/** The default for nodes that announce no version, or a malformed one: all nodes read it. */
+/** The version that all nodes support. Assumed if a node advertises none or a malformed one. */
 export const FIRST_RELAY_VERSION = 1
 
 export function parseRelayVersion(value: string): number {
   return /^[1-9]\d?$/.test(value) ? Number(value) : FIRST_RELAY_VERSION
 }
 
-/** Features as peers write them; none if malformed. */
+/** Parses an advertised feature list. Returns an empty set if it is malformed. */
 export function parseFeatures(value: string): ReadonlySet<string> {
   const names = value.split(' ')
   return new Set(names.every((name) => /^[a-z][a-z0-9-]{0,31}$/.test(name)) ? names : [])

@@ -3,14 +3,14 @@ import { OutlierEjection } from './outlier-ejection.ts'
 
 const TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
-/** How long the node is ejected from `nowMs` on, to the second. */
+/** Returns the node's remaining ejection time at `nowMs`, to the second. */
 function lasts(ejections: OutlierEjection<string>, nowMs: number): number {
   let seconds = 0
   while (ejections.isEjected('n2', nowMs + seconds * 1_000)) seconds += 1
   return seconds
 }
 
-test('OutlierEjection: each further failure doubles the ejection, up to a limit', () => {
+test('OutlierEjection: doubles the ejection duration with each consecutive failure, up to the maximum', () => {
   const ejections = new OutlierEjection<string>(TIMES)
   const durations: number[] = []
   for (let nowMs = 0, i = 0; i < 7; i++) {
@@ -24,7 +24,7 @@ test('OutlierEjection: each further failure doubles the ejection, up to a limit'
   expect(ejections.isEjected('n3', 0)).toBe(false)
 })
 
-test('OutlierEjection: a recovery, or thirty seconds without a failure, clears the record', () => {
+test('OutlierEjection: resets the failure count on recovery or after 30 seconds without a failure', () => {
   const ejections = new OutlierEjection<string>(TIMES)
   ejections.failed('n2', 0)
   ejections.failed('n2', 1_000)

@@ -1,17 +1,17 @@
 import { growingMs } from '../std/backoff.ts'
 
 export interface EjectionTimes {
-  /** The ejection after the first failure. */
+  /** The ejection duration after the first failure. */
   readonly ejectMs: number
   readonly ejectMaxMs: number
 }
 
-/** A key without a failure for this long after its ejection has a clean record. */
+/** A key's failure count resets this long after its last ejection ended. */
 const FORGET_MS = 30_000
 
 /**
- * Keys that failed a moment ago; the caller prefers others. Each failure that follows another one
- * doubles the ejection.
+ * Temporarily ejects keys that failed, so that the caller can prefer others. The ejection duration
+ * doubles with each consecutive failure.
  */
 export class OutlierEjection<Key> {
   private readonly times: EjectionTimes
@@ -31,7 +31,7 @@ export class OutlierEjection<Key> {
       if (until + FORGET_MS <= nowMs) this.records.delete(other)
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
-    // A key that is used during its ejection, because no other is left, keeps its record.
+    // An ejected key can still be used as a last resort. Failures then do not extend the ejection.
     if (nowMs < until) return
     const { ejectMs, ejectMaxMs } = this.times
     const durationMs = growingMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })

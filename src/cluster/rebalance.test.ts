@@ -5,17 +5,17 @@ import { upstreamsToHandOver, upstreamsToLend, upstreamsToShed } from './rebalan
 const CONFIG = { threshold: 0.2, shedRate: 0.05, minConns: 50 }
 
 test.each([
-  ['nothing when it is off', 900, [0, 0], { ...CONFIG, threshold: 0 }, 0],
+  ['nothing when rebalancing is disabled', 900, [0, 0], { ...CONFIG, threshold: 0 }, 0],
   ['nothing without other nodes', 900, [], CONFIG, 0],
   ['nothing below the minimum', 49, [0, 0], CONFIG, 0],
   ['nothing within the threshold', 120, [90, 90], CONFIG, 0],
-  ['a share of the average at once', 900, [0, 0], CONFIG, 15],
-  ['no more than what lies above the threshold', 365, [300, 235], CONFIG, 5],
+  ['a fraction of the average per round', 900, [0, 0], CONFIG, 15],
+  ['only the excess above the threshold', 365, [300, 235], CONFIG, 5],
 ])('upstreamsToShed: a node sheds %s', (_what, local, others, config, shed) => {
   expect(upstreamsToShed(local, others, config)).toBe(shed)
 })
 
-test('upstreamsToShed: a node that sheds stays above the average for any counts', () => {
+test('upstreamsToShed: a node never sheds below the cluster average', () => {
   const counts = fc.array(fc.nat({ max: 10_000 }), { minLength: 1, maxLength: 50 })
   const rate = fc.double({ min: 0, max: 1, noNaN: true })
   fc.assert(
@@ -28,7 +28,7 @@ test('upstreamsToShed: a node that sheds stays above the average for any counts'
   )
 })
 
-test('upstreamsToLend: the node that seeks has no fewer than the least of the others', () => {
+test('upstreamsToDonate: the requesting node ends up with at least as many upstreams as the least loaded peer', () => {
   const counts = fc.array(fc.nat(10_000), { minLength: 1, maxLength: 50 })
   fc.assert(
     fc.property(counts, fc.nat(10_000), (others, seeker) => {
@@ -43,10 +43,10 @@ test('upstreamsToLend: the node that seeks has no fewer than the least of the ot
 })
 
 test.each([
-  ['a worker above the average of its node hands over', [200, 0], [], [10, 0]],
-  ['only the part above the threshold moves', [123, 77], [], [3, 0]],
-  ['nodes with fewer upstreams change nothing', [200, 0], [0], [10, 0]],
-  ['a worker keeps its part of the average of the cluster', [100, 0], [200, 200, 200], [0, 0]],
+  ['a worker above the node average sheds upstreams', [200, 0], [], [10, 0]],
+  ['only the excess above the threshold moves', [123, 77], [], [3, 0]],
+  ['less loaded nodes do not affect the result', [200, 0], [0], [10, 0]],
+  ['a worker keeps its fraction of the cluster average', [100, 0], [200, 200, 200], [0, 0]],
 ])('upstreamsToHandOver: %s', (_name, workers, others, counts) => {
   const config = { threshold: 0.2, shedRate: 0.1, minConns: 10 }
   expect(upstreamsToHandOver(workers, others, config)).toEqual(counts)

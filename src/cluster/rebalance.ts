@@ -1,22 +1,25 @@
 export interface RebalanceConfig {
-  /** How far a node may exceed the average, as a share of it. 0 turns rebalancing off. */
+  /**
+   * How far a node may exceed the average, as a fraction of the average. 0 disables rebalancing.
+   */
   readonly threshold: number
-  /** The number of upstreams that a node sheds at once, as a share of the average. */
+  /** The maximum number of upstreams to shed per round, as a fraction of the average. */
   readonly shedRate: number
-  /** A node with fewer upstreams sheds none. */
+  /** A node with fewer upstreams than this never sheds any. */
   readonly minConns: number
 }
 
 /**
- * The number of upstreams that a node closes now, so that they reconnect to nodes with fewer.
- * `local` is its own number without those that are moving already; `others` are the numbers of the
- * other live nodes.
+ * Returns how many upstreams the node should disconnect now so that they reconnect to less loaded
+ * nodes. `local` is the node's upstream count, excluding upstreams that are already moving.
+ * `others` holds the counts of the other live nodes.
  *
  *     average        average × (1 + threshold)      local
  *        ├───────────────────┤─ ─ ─ ─ ─ shed ─ ─ ─ ─ ─┤      at most average × shedRate at once
  *
- * A node sheds only the part above the threshold. An upstream that arrives at a full node makes
- * that node shed one. Some nodes always have room and keep what they receive, so the moves end.
+ * A node sheds only the excess above the threshold. An upstream that reconnects to a full node
+ * causes that node to shed one in turn. Some nodes always have spare capacity and keep what they
+ * receive, so rebalancing converges.
  */
 export function upstreamsToShed(
   local: number,
@@ -27,9 +30,10 @@ export function upstreamsToShed(
 }
 
 /**
- * The number of upstreams that each of a node's `workers` hands over to the others now. `others`
- * are the numbers of the other live nodes: behind a load balancer most upstreams go there instead,
- * so a worker keeps its part of the cluster's average even if the other workers have none.
+ * Returns how many upstreams each of a node's `workers` should hand over to the other workers now.
+ * `others` holds the upstream counts of the other live nodes. Behind a load balancer, most shed
+ * upstreams reconnect to those nodes instead, so a worker keeps its fraction of the cluster average
+ * even if the other workers have no upstreams.
  */
 export function upstreamsToHandOver(
   workers: readonly number[],
@@ -56,9 +60,10 @@ function excessOf(
 }
 
 /**
- * The number of upstreams that a node with `local` sends to one of `nodeCount` nodes that seeks
- * some and has `seeker`. When all nodes do so, the seeker has at least as many as the least of
- * them. A load balancer by least connections then leads dials to other nodes, too.
+ * Returns how many upstreams a node with `local` upstreams should shed to an underloaded node that
+ * has `requester` upstreams, in a cluster of `nodeCount` nodes. Once every node has done so, the
+ * underloaded node has at least as many as the least loaded of them. A least-connections load
+ * balancer then sends new connections to other nodes as well.
  */
 export function upstreamsToLend(local: number, seeker: number, nodeCount: number): number {
   return Math.max(0, Math.ceil((local - seeker) / nodeCount))

@@ -1,11 +1,11 @@
 /**
- * Rendezvous hashing with weights: every node finds the same target for a key without knowing what
- * others decided, and when a target leaves, only its keys move.
+ * Computes a target's score for weighted rendezvous hashing. Every node maps a key to the same
+ * target without coordination, and removing a target remaps only that target's keys.
  *
  *     score(key, target) = −weight / ln(u)      u in (0, 1): a hash of key and target
  *
- * The target with the highest score gets the key. With a random `u` in place of the hash, each
- * target is drawn as often as its weight says.
+ * The target with the highest score gets the key. Passing a random `u` instead of the hash gives
+ * weighted random selection.
  */
 export function scoreOf(u: number, weight: number): number {
   return -weight / Math.log(u)
@@ -13,12 +13,12 @@ export function scoreOf(u: number, weight: number): number {
 
 const RANGE = 2 ** 32
 
-/** A number in (0, 1) for a pair of hashes, evenly spread over all pairs. */
+/** Maps a pair of hashes to a uniformly distributed number in (0, 1). */
 export function unitOf(keyHash: number, targetHash: number): number {
   return ((mix(keyHash ^ Math.imul(targetHash, 0x9e3779b1)) >>> 0) + 0.5) / RANGE
 }
 
-/** A 32-bit hash of a text: FNV-1a, with the finalizer of MurmurHash3. */
+/** Returns a 32-bit hash of a string: FNV-1a followed by the MurmurHash3 finalizer. */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) {

@@ -1,14 +1,14 @@
 declare const BRAND: unique symbol
 
 /**
- * The name that nodes route by: an endpoint's id together with its tenant
- * (server/tenants/route-key.ts). A node derives it from the endpoint id after it decided access.
- * The type is branded so that an endpoint id cannot be used in its place: it could reach the
- * endpoint of another tenant.
+ * The name that nodes route by: an endpoint ID qualified by its tenant (see
+ * server/tenants/route-key.ts). A node derives it from the endpoint ID after authorizing the
+ * request. The type is branded so that a bare endpoint ID cannot be passed by mistake, which could
+ * reach another tenant's endpoint.
  */
 export type RouteKey = string & { readonly [BRAND]: 'route key' }
 
-/** Marks text as a route key, for example a key that another node of the cluster sent. */
+/** Casts a string to a route key without validation, for example a key received from a peer. */
 export function asRouteKey(text: string): RouteKey {
   return text as RouteKey
 }

@@ -1,11 +1,12 @@
 import type { Random } from '../std/prng.ts'
 
 /**
- * Numbers that prove the source address of a datagram: only a host that receives packets at an
- * address can send back the number issued for it. So a forged source address cannot make this node
- * flood a third host. Proofs expire, so that a recorded packet proves nothing later. Nothing is
- * stored per address: the number is a keyed hash of address and epoch, SipHash-2-4 folded to 32
- * bits. 0 means "none".
+ * Stateless cookies that validate a datagram's source address. Only a host that receives packets at
+ * an address can echo the proof issued for it, so a spoofed source address cannot be used for an
+ * amplification attack on a third host. Proofs expire, which prevents replay.
+ *
+ * A proof is a keyed hash of the address and the epoch (SipHash-2-4, folded to 32 bits), so nothing
+ * is stored per address. 0 means "no proof".
  *
  *     epoch      │     6     │     7     │     8     │
  *     issued in 6 ├──────── accepted ────┤
@@ -14,7 +15,7 @@ export class AddressProof {
   private readonly key: Uint32Array
   private readonly epochMs: number
 
-  /** The key comes from `random`, which must be unpredictable in production. */
+  /** The hash key is generated from `random`, which must be unpredictable in production. */
   constructor(random: Random, epochMs: number) {
     this.key = Uint32Array.from({ length: 4 }, () => Math.floor(random() * 2 ** 32))
     this.epochMs = epochMs
@@ -43,8 +44,8 @@ export class AddressProof {
 }
 
 /**
- * SipHash-2-4 (Aumasson and Bernstein, 2012) on halves of 32 bits: words 2i and 2i + 1 of `state`
- * are the low and the high half of v_i.
+ * SipHash-2-4 (Aumasson and Bernstein, 2012) using 32-bit arithmetic. Words 2i and 2i + 1 of
+ * `state` are the low and high halves of v_i.
  */
 class SipHash {
   private readonly state: Uint32Array
@@ -63,7 +64,9 @@ class SipHash {
     )
   }
 
-  /** Hashes the UTF-16 code units of `text`, four per block, and their number in a last block. */
+  /**
+   * Hashes the UTF-16 code units of `text`, four per block, followed by a block with the length.
+   */
   update(text: string): void {
     for (let i = 0; i < text.length; i += 4) {
       this.block(pairOfUnits(text, i), pairOfUnits(text, i + 2))

@@ -1,17 +1,17 @@
-/** A longer gap between two calls, in intervals, means that this node was not running. */
+/** A gap of more than this many gossip intervals between two calls counts as a process stall. */
 const STALL_INTERVALS = 10
 
 /**
- * The time during which this node was running. While its event loop stalled or its machine slept, a
- * node received nothing, so silence in that time says nothing about its peers. A gap longer than
- * `stallMs` counts as one interval, and a step backwards as zero.
+ * A clock that advances only while this process is running. A node receives nothing while its event
+ * loop is stalled or its machine is suspended, so missing heartbeats during that time say nothing
+ * about its peers. A gap longer than `stallMs` counts as one interval, and a backward jump as zero.
  *
  *     host   0──100──200───────────(stalled)──────────9000──9100
  *     awake  0──100──200─────────────────────────────▶ 300───400
  *
- * A gap counts as one interval, not zero, so that time advances even on a node that never runs for
- * long. The idea is that of Lifeguard's local health (Dadgar et al., 2017): a node suspects itself
- * before others.
+ * A gap counts as one interval rather than zero so that time still advances on a node that stalls
+ * constantly. This follows Lifeguard's local health awareness (Dadgar et al., 2017): a node
+ * suspects itself before it suspects its peers.
  */
 export class AwakeClock {
   private readonly stallMs: number
@@ -25,14 +25,12 @@ export class AwakeClock {
     this.stallMs = STALL_INTERVALS * intervalMs
   }
 
-  /** Milliseconds awake since the start. */
+  /** Milliseconds that the process has been running, excluding stalls. */
   get nowMs(): number {
     return this.lived
   }
 
-  /**
-   * Updates the clock from the host's `nowMs`. Returns whether a gap or a step backwards was found.
-   */
+  /** Advances the clock from the host's `nowMs`. Returns true on a stall or a backward jump. */
   observe(nowMs: number): boolean {
     const gap = nowMs - this.lastNowMs
     this.lastNowMs = nowMs
@@ -41,7 +39,7 @@ export class AwakeClock {
     return isLost
   }
 
-  /** Converts a time of this clock to the host's clock. */
+  /** Converts a time on this clock to the host's clock. */
   toNow(nowMs: number): number {
     return this.lastNowMs + (nowMs - this.lived)
   }

@@ -1,9 +1,8 @@
 import { readUtf8 } from './utf8.ts'
 
 /**
- * Reads untrusted bytes and never throws. A read past the end, a number that is too large or
- * malformed text sets `failed` and returns an empty value; the caller checks `failed` once per
- * item.
+ * Reads untrusted bytes without throwing. Reading past the end, an oversized number or invalid
+ * UTF-8 sets `failed` and returns a zero value. The caller checks `failed` once per item.
  */
 export class ByteReader {
   private readonly bytes: Uint8Array
@@ -27,7 +26,7 @@ export class ByteReader {
     return this.bytes[this.at++] as number
   }
 
-  /** 32 bits, big-endian. */
+  /** Reads a big-endian 32-bit unsigned integer. */
   uint32(): number {
     if (this.at + 4 > this.bytes.length) return this.fail()
     let value = 0
@@ -35,7 +34,9 @@ export class ByteReader {
     return value >>> 0
   }
 
-  /** A whole number up to 2^53 - 1. A larger one fails instead of being rounded. */
+  /**
+   * Reads an unsigned LEB128 integer up to 2^53 - 1. Larger values fail instead of being rounded.
+   */
   varint(): number {
     let value = 0
     for (let scale = 1; scale <= 2 ** 49; scale *= 0x80) {
@@ -46,7 +47,7 @@ export class ByteReader {
     return this.fail()
   }
 
-  /** Text of at most `bytesMax` bytes. */
+  /** Reads a length-prefixed UTF-8 string of at most `bytesMax` bytes. */
   text(bytesMax: number): string {
     const length = this.varint()
     const end = this.at + length

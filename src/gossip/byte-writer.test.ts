@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 
-test('ByteWriter: ByteReader reads numbers and texts as they were written', () => {
+test('ByteWriter: numbers and strings round-trip through ByteReader', () => {
   const item = fc.oneof(fc.maxSafeNat(), fc.string({ unit: 'grapheme', maxLength: 30 }))
   fc.assert(
     fc.property(fc.array(item), (items) => {
@@ -21,7 +21,7 @@ test('ByteWriter: ByteReader reads numbers and texts as they were written', () =
   )
 })
 
-test('ByteWriter: a rewind removes the item that did not fit and keeps those before it', () => {
+test('ByteWriter: rewind discards the item that overflowed and keeps earlier items', () => {
   const writer = new ByteWriter(4)
   writer.byte(1)
   const mark = writer.length
@@ -32,7 +32,7 @@ test('ByteWriter: a rewind removes the item that did not fit and keeps those bef
   expect([...writer.finish()]).toEqual([1, 2])
 })
 
-test('ByteWriter: the last byte of the limit can be used, the one after it cannot', () => {
+test('ByteWriter: fills the buffer exactly to the limit and overflows on the next byte', () => {
   const writer = new ByteWriter(3)
   writer.text('ab')
   expect(writer.overflowed).toBe(false)
@@ -41,7 +41,7 @@ test('ByteWriter: the last byte of the limit can be used, the one after it canno
   expect(() => writer.finish()).toThrow('overflowed')
 })
 
-test('ByteReader: fails on a number beyond 2^53 - 1 and on one without an end', () => {
+test('ByteReader: fails on a varint above 2^53 - 1 and on an unterminated varint', () => {
   const tooLarge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x1f]
   const endless = Array.from({ length: 12 }, () => 0x80)
   for (const bytes of [tooLarge, endless, [0x80], []]) {
@@ -51,7 +51,7 @@ test('ByteReader: fails on a number beyond 2^53 - 1 and on one without an end', 
   }
 })
 
-test('ByteReader: fails on text that is longer than allowed', () => {
+test('ByteReader: fails on a string that exceeds the length limit', () => {
   const writer = new ByteWriter(10)
   writer.text('abc')
   const reader = new ByteReader(writer.finish())

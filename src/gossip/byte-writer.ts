@@ -2,8 +2,8 @@ import { assert } from '../std/assert.ts'
 import { utf8Length, writeUtf8 } from './utf8.ts'
 
 /**
- * Writes into a growing buffer of limited size. To fill a packet, write one item, check
- * `overflowed`, and rewind to the mark before the item if it did not fit:
+ * Writes into a growable buffer with a size limit. To fill a packet, write an item, check
+ * `overflowed`, and rewind to the position before the item if it did not fit:
  *
  *     ┌ header ┬ item ┬ item ┬ it…          limit
  *     └────────┴──────┴──────┴──────────────┤
@@ -24,7 +24,7 @@ export class ByteWriter {
     return this.at
   }
 
-  /** Whether an item did not fit since the last rewind. If so, the bytes must not be used. */
+  /** Whether a write exceeded the limit since the last rewind. If so, the contents are invalid. */
   get overflowed(): boolean {
     return this.full
   }
@@ -33,19 +33,21 @@ export class ByteWriter {
     if (this.room(1)) this.bytes[this.at++] = value
   }
 
-  /** Overwrites one byte that was written before, for a flag that is known only at the end. */
+  /** Overwrites a previously written byte, for flags that are known only at the end. */
   patch(position: number, value: number): void {
-    assert(position < this.at, 'only what is written can be patched')
+    assert(position < this.at, 'cannot patch a position that has not been written')
     this.bytes[position] = value
   }
 
-  /** 32 bits, big-endian. */
+  /** Writes a big-endian 32-bit unsigned integer. */
   uint32(value: number): void {
     if (!this.room(4)) return
     for (let shift = 24; shift >= 0; shift -= 8) this.bytes[this.at++] = (value >>> shift) & 0xff
   }
 
-  /** A whole number up to 2^53 - 1 in groups of seven bits, smallest group first (LEB128). */
+  /**
+   * Writes an unsigned integer up to 2^53 - 1 as LEB128 (7 bits per byte, least significant first).
+   */
   varint(value: number): void {
     let rest = value
     while (rest >= 0x80) {
@@ -55,7 +57,7 @@ export class ByteWriter {
     this.byte(rest)
   }
 
-  /** The length in bytes, then the text in UTF-8. */
+  /** Writes a UTF-8 string prefixed with its byte length. */
   text(value: string): void {
     const length = utf8Length(value)
     this.varint(length)
@@ -64,7 +66,7 @@ export class ByteWriter {
     this.at += length
   }
 
-  /** Writes zeros up to a total of `length` bytes, or up to the limit. */
+  /** Pads with zeros to a total of `length` bytes, or to the limit if that is smaller. */
   pad(length: number): void {
     while (this.at < Math.min(length, this.limit)) this.byte(0)
   }
@@ -74,9 +76,9 @@ export class ByteWriter {
     this.full = false
   }
 
-  /** A copy of what was written. */
+  /** Returns a copy of the written bytes. */
   finish(): Uint8Array {
-    assert(!this.full, 'an overflowed writer has nothing to give')
+    assert(!this.full, 'cannot finish a writer that has overflowed')
     return this.bytes.slice(0, this.at)
   }
 

@@ -1,6 +1,7 @@
 /**
- * FNV-1a of 32 bits over `bytes` from `start` on. It detects damaged or truncated messages; the
- * checksum of UDP over IPv4 is optional (RFC 768). Against forged messages, the host seals packets.
+ * Computes the 32-bit FNV-1a hash of `bytes` from offset `start`. It detects corrupt or truncated
+ * messages, which matters because the UDP checksum is optional over IPv4 (RFC 768). It does not
+ * protect against forgery: for that, the host encrypts and authenticates packets.
  */
 export function checksum(bytes: Uint8Array, start: number): number {
   let hash = 0x811c9dc5

@@ -22,7 +22,7 @@ function digestEntry(id: string, heartbeat: number): DigestEntry {
   return { id, generation: 1, life: 0, liveness: 'alive', version: 1, heartbeat }
 }
 
-/** The knowledge of n1 about n2, whose heartbeats came every 100 ms for two seconds. */
+/** Creates n1's view of peer n2, which has sent a heartbeat every 100 ms for two seconds. */
 function knownPeer(): { cluster: ClusterState; types: () => string[] } {
   const events: MembershipEvent[] = []
   const self = new LocalNode('n1', CONFIG, seededRandom(1))
@@ -37,21 +37,21 @@ function knownPeer(): { cluster: ClusterState; types: () => string[] } {
 
 const DEATH_NOTICE: DigestEntry = { ...digestEntry('n2', 0), liveness: 'dead', version: 0 }
 
-test('ClusterState: rejects a death notice of a peer that was heard just now', () => {
+test('ClusterState: ignores a death notice for a peer with a recent heartbeat', () => {
   const { cluster, types } = knownPeer()
   cluster.observe(DEATH_NOTICE, HEARD_MS + BEAT_MS)
   expect(cluster.peer('n2')?.status).toBe('reachable')
   expect(types()).toEqual(['joined'])
 })
 
-test('ClusterState: accepts a death notice of a silent peer', () => {
+test('ClusterState: accepts a death notice for a peer whose heartbeats have stopped', () => {
   const { cluster, types } = knownPeer()
   cluster.observe(DEATH_NOTICE, SILENT_MS)
   expect(cluster.peer('n2')).toBeUndefined()
   expect(types()).toEqual(['joined', 'expired'])
 })
 
-test('ClusterState: patience extends the tolerated silence', () => {
+test('ClusterState: the timeout multiplier extends the heartbeat timeout', () => {
   const { cluster, types } = knownPeer()
   cluster.judge(SILENT_MS, 3)
   expect(types()).toEqual(['joined'])
@@ -59,7 +59,7 @@ test('ClusterState: patience extends the tolerated silence', () => {
   expect(types()).toEqual(['joined', 'unreachable'])
 })
 
-test('ClusterState: an unreachable peer is reachable again with its tenth new heartbeat', () => {
+test('ClusterState: an unreachable peer becomes reachable again after ten new heartbeats', () => {
   const { cluster, types } = knownPeer()
   cluster.judge(SILENT_MS, 1)
   for (let beat = 1; beat < 10; beat++)
@@ -76,7 +76,7 @@ test('ClusterState: a digest entry without a heartbeat neither adds nor replaces
   expect(types()).toEqual(['joined'])
 })
 
-test('ClusterState: heartbeats buffered while this node was suspended revive no peer', () => {
+test('ClusterState: heartbeats buffered during a local stall do not revive a peer', () => {
   const { cluster, types } = knownPeer()
   cluster.judge(SILENT_MS, 1)
   cluster.distrust(SILENT_MS)
@@ -86,7 +86,7 @@ test('ClusterState: heartbeats buffered while this node was suspended revive no 
   expect(types()).toEqual(['joined', 'unreachable', 'reachable'])
 })
 
-test('ClusterState: a later process of a peer replaces the earlier one', () => {
+test('ClusterState: a restarted peer replaces its previous process', () => {
   const { cluster, types } = knownPeer()
   cluster.observe({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)
   expect(cluster.peer('n2')).toBeUndefined()

@@ -9,14 +9,14 @@ import { Peer } from './peer.ts'
 import { Tombstones, type Tombstone } from './tombstones.ts'
 
 /**
- * Everything that this node knows: itself, its peers, and tombstones of ended processes.
+ * The local view of the cluster: the local node, its peers, and tombstones for dead processes.
  *
- *     unknown ──vouched node delta──▶ peer ──dead, replaced──▶ tombstone ──an hour──▶ unknown
- *        ▲                                                      │
- *       └── a digest entry alone adds no peer ───────── nor does what the tombstone covers
+ *     unknown ──node delta with heartbeat──▶ peer ──dead, replaced──▶ tombstone ──1 h──▶ unknown
  *
- * Versions, heartbeats, lives, generations and ends only grow. So the result does not depend on the
- * order of messages, nor on how often each arrives.
+ * A digest entry alone never adds a peer, and neither does an incarnation covered by a tombstone.
+ *
+ * Versions, heartbeats, life numbers, generations and tombstones only move forward, so the state
+ * converges regardless of message order and duplication.
  */
 export class ClusterState {
   readonly self: LocalNode
@@ -24,7 +24,9 @@ export class ClusterState {
   private readonly peersById = new Map<string, Peer>()
   private readonly config: GossipConfig
   private readonly emit: (event: MembershipEvent) => void
-  /** Messages before this time may have waited in buffers while this node was suspended. */
+  /**
+   * Messages received before this time may be stale: they may have been buffered during a stall.
+   */
   private newsFrom = 0
 
   constructor(self: LocalNode, config: GossipConfig, emit: (event: MembershipEvent) => void) {
@@ -45,12 +47,12 @@ export class ClusterState {
     return this.peersById.values()
   }
 
-  /** This node or a peer. */
+  /** Returns the local node or a peer by ID. */
   node(id: string): LocalNode | Peer | undefined {
     return id === this.self.id ? this.self : this.peersById.get(id)
   }
 
-  /** Applies a digest entry. Keys come only with node deltas. */
+  /** Applies a digest entry. Digest entries carry no keys; those arrive in node deltas. */
   observe(digestEntry: DigestEntry, nowMs: number): void {
     if (digestEntry.id === this.self.id) this.self.hear(digestEntry)
     else if (digestEntry.liveness !== 'alive') this.observeEnd(digestEntry, nowMs)
@@ -58,7 +60,7 @@ export class ClusterState {
       this.observeAlive(digestEntry, nowMs)
   }
 
-  /** Updates the copy of one node, or creates it. */
+  /** Applies a node delta to the local replica of that node, adding the peer if it is new. */
   absorb({ digestEntry, delta }: NodeDelta, nowMs: number): void {
     if (digestEntry.id === this.self.id) return this.self.hearKeys(digestEntry, delta)
     this.observe(digestEntry, nowMs)
@@ -70,7 +72,10 @@ export class ClusterState {
     }
   }
 
-  /** Marks silent peers as unreachable, and forgets those that have been gone for long. */
+  /**
+   * Marks peers with overdue heartbeats as unreachable, and removes peers that have been
+   * unreachable or departed for longer than `forgetAfterMs`.
+   */
   judge(nowMs: number, patience: number): void {
     for (const peer of this.peersById.values()) {
       if (peer.fallsSilent(nowMs, patience)) this.emit({ type: 'unreachable', id: peer.id })
@@ -82,15 +87,16 @@ export class ClusterState {
   }
 
   /**
-   * This node was suspended: its knowledge, and the messages in its buffers, may be outdated. It
-   * vouches for no peer until a new heartbeat arrives after those buffers are empty.
+   * Marks all liveness information as stale after a local stall, since both the state and any
+   * buffered messages may be outdated. No peer is advertised as alive until a new heartbeat arrives
+   * after the buffers have drained.
    */
   distrust(nowMs: number): void {
     this.newsFrom = nowMs + this.config.intervalMs
     for (const peer of this.peersById.values()) peer.distrust()
   }
 
-  /** How many versions behind the sender of these digest entries this node is. */
+  /** Returns how many versions the local state lags behind the sender of these digest entries. */
   versionsBehind(digestEntries: readonly DigestEntry[], nowMs: number): number {
     let behind = 0
     for (const digestEntry of digestEntries) {
@@ -103,7 +109,7 @@ export class ClusterState {
     return behind
   }
 
-  /** Whether this node has the keys up to the entry's version, or has no use for them. */
+  /** Whether the local node has the keys up to the entry's version, or does not need them. */
   holds(digestEntry: DigestEntry): boolean {
     const { id, generation, liveness, heartbeat, version } = digestEntry
     if (liveness !== 'alive' || heartbeat === 0 || id === this.self.id) return true
@@ -114,8 +120,8 @@ export class ClusterState {
   }
 
   /**
-   * Whether the entry is of a process that this node does not know, that the sender vouches for,
-   * and that is not known to have ended.
+   * Whether the entry describes an unknown process that the sender reports as alive and that has no
+   * tombstone.
    */
   isNewcomer(digestEntry: DigestEntry, nowMs: number): boolean {
     if (digestEntry.liveness !== 'alive' || digestEntry.heartbeat === 0) return false
@@ -131,7 +137,7 @@ export class ClusterState {
     const peer = this.peersById.get(digestEntry.id)
     if (peer === undefined || digestEntry.generation < peer.generation) return
     if (digestEntry.generation > peer.generation) {
-      // A process with that id started later, so this one has ended with all its lives.
+      // A newer process has taken this ID, so every incarnation of the old process is dead.
       if (digestEntry.heartbeat > 0) this.bury(peer, true, nowMs)
     } else if (peer.hear(digestEntry, nowMs, nowMs >= this.newsFrom))
       this.emit({ type: 'reachable', id: peer.id })

@@ -27,7 +27,7 @@ function stateOf(keys: readonly string[]): NodeState {
 
 const keyList = fc.uniqueArray(fc.string({ minLength: 1, maxLength: 12 }), { maxLength: 40 })
 
-test('MessageWriter: decodeMessage reads a message as it was written', () => {
+test('MessageWriter: a message round-trips through decodeMessage', () => {
   fc.assert(
     fc.property(fc.array(digestEntry), keyList, fc.nat({ max: 5 }), (digestEntries, keys, from) => {
       const writer = new MessageWriter(HEAD, 100_000)
@@ -54,7 +54,7 @@ test('MessageWriter: decodeMessage reads a message as it was written', () => {
   )
 })
 
-/** The body with a valid checksum, so that the decoder reads it. */
+/** Adds a valid checksum to the body, so that the decoder parses it. */
 function checked(body: readonly number[]): Uint8Array {
   const bytes = Uint8Array.from([0, 0, 0, 0, ...body])
   const sum = checksum(bytes, 4)
@@ -62,7 +62,7 @@ function checked(body: readonly number[]): Uint8Array {
   return bytes
 }
 
-test('decodeMessage: never throws for any bytes', () => {
+test('decodeMessage: never throws on arbitrary input', () => {
   const head = [1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]
   const tag = fc.constantFrom(0x10, 0x11, 0x20, 0x24, 0x30, 0x31, 0x01, 0x02, 0x61)
   const likely = fc.array(fc.oneof(tag, fc.nat({ max: 255 })), { maxLength: 120 })
@@ -78,7 +78,7 @@ test('decodeMessage: never throws for any bytes', () => {
   expect(messages).toBeGreaterThan(0)
 })
 
-test('decodeMessage: refuses node deltas whose versions do not grow or exceed their end', () => {
+test('decodeMessage: rejects node deltas whose versions do not increase or exceed the advertised version', () => {
   const owner = [0x01, 0x6e, 5, 0, 9, 1]
   const head = [1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]
   const entry = (step: number) => [0x30, step, 1, 0x61, 1, 0x31]
@@ -89,7 +89,7 @@ test('decodeMessage: refuses node deltas whose versions do not grow or exceed th
   expect(decode(0, 10, ...entry(3))).toBeUndefined()
 })
 
-test('decodeMessage: refuses a message with one changed byte or a missing end', () => {
+test('decodeMessage: rejects a message that is truncated or has a corrupt byte', () => {
   const writer = new MessageWriter(HEAD, 10_000)
   const state = stateOf(['a', 'b', 'c', 'd', 'e'])
   const { version } = state
@@ -123,7 +123,7 @@ test('MessageWriter: a node delta that exceeds the limit continues in the next p
   }
 })
 
-test('MessageWriter: writes nothing of a snapshot that does not fit', () => {
+test('MessageWriter: omits a snapshot entirely if it does not fit', () => {
   const state = stateOf(Array.from({ length: 60 }, (_, index) => `endpoint:number-${index}`))
   state.collect(state.version)
   const writer = new MessageWriter(HEAD, 200)

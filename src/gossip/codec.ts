@@ -21,36 +21,39 @@ import type { Entry } from './entry.ts'
 import type { NodeState } from './node-state.ts'
 
 /**
- * A message is a header and a list of items; packets and streams carry the same format.
+ * The message types. A message consists of a header and a list of items, and has the same format in
+ * datagrams and on streams.
  *
  *     checksum(4) format(1) kind(1) flags(1) proof(4) echo(4) │ digest … deltas … │ padding
  *
- *     ask         a digest of everything known          ──▶
- *     answer      changes that the asker lacks, and           ◀──
- *                 digest entries of what it has
- *     push        changes that the answerer lacks       ──▶
+ *     ask         the initiator's digest                            ──▶
+ *     answer      changes that the initiator is missing, and        ◀──
+ *                 digest entries for what the responder is missing
+ *     push        changes that the responder is missing             ──▶
  */
 export const KINDS = ['ask', 'answer', 'push', 'sync-ask', 'sync-answer', 'sync-push'] as const
 export type MessageKind = (typeof KINDS)[number]
 
 export interface Message {
   readonly kind: MessageKind
-  /** Sent back as `echo`, it proves that the sender receives packets at its address. */
+  /**
+   * An address validation cookie. The receiver returns it as `echo` to prove that it can receive
+   * packets at its address.
+   */
   readonly proof: number
   readonly echo: number
-  /** The digest entries cover all nodes that the sender knows. */
+  /** True if the digest covers every node that the sender knows. */
   readonly complete: boolean
-  /** The receiver is too far behind for packets and should ask over a stream. */
+  /** True if the receiver is too far behind to catch up over UDP and should sync over a stream. */
   readonly syncAdvised: boolean
   readonly digestEntries: readonly DigestEntry[]
   readonly nodeDeltas: readonly NodeDelta[]
 }
 
-/** The number of items that were written or read, for metrics. Never decreases. */
+/** Monotonic counters of the items written or read, for metrics. */
 export interface ItemTally {
-  /** Entries of digests. */
   digestEntries: number
-  /** Entries of node deltas. */
+  /** The number of key-value entries in node deltas. */
   entries: number
 }
 
@@ -61,13 +64,13 @@ const FLAGS_POSITION = 6
 const COMPLETE = 0x01
 const SYNC_ADVISED = 0x02
 
-/** Builds one message of at most `bytesMax` bytes, item by item. */
+/** Builds a single message of at most `bytesMax` bytes, one item at a time. */
 export class MessageWriter {
   private readonly writer: ByteWriter
   private readonly tally: ItemTally
   private flags = 0
 
-  /** Adds the number of written items to `tally`. */
+  /** `counters` is incremented for each item written. */
   constructor(
     head: Pick<Message, 'kind' | 'proof' | 'echo'>,
     bytesMax: number,
@@ -101,8 +104,8 @@ export class MessageWriter {
   }
 
   /**
-   * Writes changes after `readerVersion`. Returns the version that the reader then has:
-   * `readerVersion` if nothing fitted.
+   * Writes the changes after `readerVersion`. Returns the version that the reader will have after
+   * applying them, which is `readerVersion` if nothing fit.
    */
   nodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): number {
     const { reached, entryCount } = writeNodeDelta(this.writer, digestEntry, state, readerVersion)
@@ -131,7 +134,7 @@ export class MessageWriter {
   }
 }
 
-/** Decodes a message; undefined for all other bytes. The result does not refer to `bytes`. */
+/** Decodes a message, or returns undefined if it is invalid. The result does not alias `bytes`. */
 export function decodeMessage(bytes: Uint8Array): Message | undefined {
   const reader = new ByteReader(bytes)
   if (reader.uint32() !== checksum(bytes, CHECKED_FROM)) return undefined

@@ -1,38 +1,46 @@
 import { assert } from '../std/assert.ts'
 import { isIpAddress, parseHostPort } from '../std/host-port.ts'
 
-/** The configuration of a Gossiper. The defaults suit clusters of up to 100 nodes. */
+/** Gossiper configuration. The defaults suit clusters of up to 100 nodes. */
 export interface GossipConfig {
-  /** The IP address and port at which peers reach this node. The host resolves names. */
+  /**
+   * The advertised IP address and port of this node. Hostnames must be resolved by the host first.
+   */
   readonly address: string
-  /** Orders the processes that ran under this id: the wall clock at the start of this process. */
+  /**
+   * The wall-clock time at process start. Orders successive processes that use the same node ID.
+   */
   readonly generation: number
-  /** The join addresses or names of the configuration. The host resolves them repeatedly. */
+  /** The configured seed addresses or hostnames. The host re-resolves them periodically. */
   readonly join: readonly string[]
 
   readonly intervalMs: number
-  /** Exchanges per interval, evenly spaced. Two halve the time until all nodes know a change. */
+  /**
+   * The number of evenly spaced exchanges per interval. Two halve the propagation time of a change.
+   */
   readonly exchangesPerInterval: number
-  /** The maximum size of a packet, sealing included. */
+  /** The maximum packet size, including encryption overhead. */
   readonly packetBytesMax: number
-  /** The bytes that sealing adds to a packet: nonce, tag, key id. */
+  /** The encryption overhead per packet: nonce, authentication tag and key ID. */
   readonly packetOverheadBytes: number
-  /** The maximum number of packets per answer. The rest waits for the next exchange. */
+  /** The maximum number of packets per response. Remaining changes wait for the next exchange. */
   readonly packetsPerAnswerMax: number
-  /** If a peer is ahead by this many versions, this node asks over a stream instead. */
+  /**
+   * If a peer is at least this many versions ahead, this node syncs over a stream instead of UDP.
+   */
   readonly syncVersionsMin: number
   readonly syncTimeoutMs: number
   readonly syncBytesMax: number
 
-  /** The tolerated silence of a peer with regular heartbeats. */
+  /** The minimum heartbeat timeout, which applies to peers with regular heartbeats. */
   readonly unreachableAfterMinMs: number
-  /** The tolerated silence of a peer with irregular heartbeats. */
+  /** The maximum heartbeat timeout, which applies to peers with irregular heartbeats. */
   readonly unreachableAfterMaxMs: number
-  /** How long an unreachable or left node stays visible before it is forgotten. */
+  /** How long an unreachable or departed node stays in the member list before it is removed. */
   readonly forgetAfterMs: number
-  /** How long the end of an incarnation is remembered. */
+  /** How long the tombstone of a dead incarnation is kept. */
   readonly tombstoneMs: number
-  /** How long a deletion is remembered. A peer that is further behind gets a snapshot. */
+  /** How long the tombstone of a deleted key is kept. A peer that lags further gets a snapshot. */
   readonly deletedKeyMs: number
   readonly rejoinIntervalMs: number
 }
@@ -63,27 +71,31 @@ export const KEY_BYTES_MAX = 512
 export const VALUE_BYTES_MAX = 256
 export const NODES_MAX = 1_024
 export const TOMBSTONES_MAX = 2_048
-/** Live and deleted keys of one node together. */
+/** Counts both the live and the deleted keys of a node. */
 export const ENTRIES_PER_NODE_MAX = 65_536
 
-/** A packet of this size holds any single entry: a header, a digest entry, and the entry itself. */
+/**
+ * The smallest packet that can carry any single entry together with the header and a digest entry.
+ */
 const PACKET_BYTES_MIN = 1_100
 
-/** Asserts that the configuration can work: it comes from this program, not from a peer. */
+/**
+ * Validates the configuration. Uses assertions because the input comes from local code, not a peer.
+ */
 export function checkGossipConfig(config: GossipConfig): void {
   const room = config.packetBytesMax - config.packetOverheadBytes
-  assert(room >= PACKET_BYTES_MIN, `a packet needs room for ${PACKET_BYTES_MIN} bytes`)
-  assert(isGossipAddress(config.address), 'the gossip address is an IP address and a port')
-  assert(config.exchangesPerInterval >= 1 && config.intervalMs > 0, 'gossip needs an interval')
+  assert(room >= PACKET_BYTES_MIN, `packets must allow at least ${PACKET_BYTES_MIN} payload bytes`)
+  assert(isGossipAddress(config.address), 'the gossip address must be an IP address and port')
+  assert(config.exchangesPerInterval >= 1 && config.intervalMs > 0, 'the gossip interval and exchanges per interval must be positive')
   assert(
     config.unreachableAfterMinMs <= config.unreachableAfterMaxMs,
-    'the minimum of the tolerated silence exceeds its maximum',
+    'unreachableAfterMinMs must not exceed unreachableAfterMaxMs',
   )
 }
 
 /**
- * Whether `text` is an IP address and a port. Peers are identified and dialed by this text, so it
- * must not be a name.
+ * Whether `text` is an IP address and port. Peers are identified and dialed by this string, so
+ * hostnames are not allowed.
  */
 export function isGossipAddress(text: string): boolean {
   const parsed = parseHostPort(text)

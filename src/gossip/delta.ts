@@ -10,31 +10,35 @@ import {
 import { readEntry, writeEntry, type Entry } from './entry.ts'
 import type { NodeState, StateDelta } from './node-state.ts'
 
-/** Changes of one node, and the digest entry that identifies the node. */
+/** The changes to one node's keys, together with the digest entry that identifies the node. */
 export interface NodeDelta {
   readonly digestEntry: DigestEntry
   readonly delta: StateDelta
 }
 
-/** Set if the delta reaches the end of the sender's copy, which may be beyond the last entry. */
+/**
+ * Flag set if the delta brings the reader up to the sender's version, which may be higher than the
+ * version of the last entry.
+ */
 const WHOLE = 0x04
 const DELETED = 0x01
 
-/** The part of a node delta that was written. */
+/** Describes how much of a node delta was written. */
 export interface WrittenDelta {
-  /** The version that the reader then has; its own version if nothing fitted. */
+  /** The reader's version after applying the delta. Unchanged if nothing fit. */
   readonly reached: number
   readonly entryCount: number
 }
 
 /**
- * Writes the changes of `state` after `readerVersion` that fit.
+ * Writes as many of the changes in `state` after `readerVersion` as fit.
  *
- *     tag+WHOLE? · digest entry · from · collected · tag · version step · key · value  (per entry)
+ *     tag (with COMPLETE flag) · digest entry · from · GC watermark
+ *     then per entry: tag · version increment · key · value
  *
- * A reader that missed deletions which are forgotten here needs a snapshot: all changes from zero
- * up to the last forgotten deletion, in one packet. If a packet cannot hold them, nothing is
- * written.
+ * A reader that missed tombstones which have since been garbage-collected needs a snapshot: all
+ * changes from version 0 up to the GC watermark, in a single packet. If the snapshot does not fit,
+ * nothing is written.
  */
 export function writeNodeDelta(
   writer: ByteWriter,
@@ -60,7 +64,9 @@ export function writeNodeDelta(
   return { reached, entryCount }
 }
 
-/** Writes entries until one does not fit. `reached` is the version of the last one. */
+/**
+ * Writes entries until one does not fit. `reachedVersion` is the version of the last one written.
+ */
 function writeEntries(
   writer: ByteWriter,
   state: NodeState,
@@ -83,7 +89,7 @@ function writeEntries(
   return { reached: previous, entryCount, isWhole: true }
 }
 
-/** The part of a node delta before its entries. */
+/** The fields of a node delta that precede its entries. */
 export interface NodeDeltaHead {
   readonly digestEntry: DigestEntry
   readonly whole: boolean
@@ -99,7 +105,10 @@ export function readNodeDeltaHead(reader: ByteReader, tag: number): NodeDeltaHea
   return { digestEntry, whole: (tag & WHOLE) !== 0, from, collected }
 }
 
-/** Reads one entry after its tag; undefined if its version does not grow or its key is empty. */
+/**
+ * Reads the entry that follows a tag. Returns undefined if its version does not increase or its key
+ * is empty.
+ */
 export function readNodeDeltaEntry(
   reader: ByteReader,
   tag: number,
@@ -110,7 +119,10 @@ export function readNodeDeltaEntry(
   return isSound && entry.version <= Number.MAX_SAFE_INTEGER ? entry : undefined
 }
 
-/** Builds a node delta; undefined if its versions contradict its entries. */
+/**
+ * Builds a node delta. Returns undefined if the header's versions are inconsistent with the
+ * entries.
+ */
 export function toNodeDelta(head: NodeDeltaHead, entries: readonly Entry[]): NodeDelta | undefined {
   const { digestEntry, from, collected } = head
   const reached = entries.at(-1)?.version ?? from

@@ -3,35 +3,41 @@ import type { ByteWriter } from './byte-writer.ts'
 import { NODE_ID_BYTES_MAX } from './config.ts'
 import type { Incarnation } from './incarnation.ts'
 
-/** `dead` is the conclusion of other nodes, `left` the node's own statement. Both are final. */
+/**
+ * `dead` is declared by other nodes, `left` by the node itself. Both are final for an incarnation.
+ */
 export type Liveness = 'alive' | 'dead' | 'left'
 
-/** One line of a digest: the knowledge of the sender about one node. */
+/** Summarizes what the sender knows about one node. */
 export interface DigestEntry extends Incarnation {
   readonly id: string
   readonly liveness: Liveness
-  /** The version of the sender's copy; 0 asks for everything. */
+  /** The version of the sender's replica. 0 requests the full state. */
   readonly version: number
   /**
-   * The highest heartbeat that the sender knows, or 0 if it does not vouch that the node lives.
-   * Only a vouched entry makes a node known, so that old knowledge never revives a dead node.
+   * The highest heartbeat that the sender has seen, or 0 if the sender cannot confirm that the node
+   * is alive. Only an entry with a nonzero heartbeat can introduce a node, so stale state never
+   * resurrects a dead node.
    */
   readonly heartbeat: number
 }
 
-/** The first byte of an item in a message is its type. The low bits depend on the type. */
+/**
+ * Item types, stored in the high bits of an item's first byte (its tag). The meaning of the low
+ * bits depends on the type.
+ */
 export const ITEM = { end: 0x00, digestEntry: 0x10, nodeDelta: 0x20, entry: 0x30 } as const
 export const ITEM_MASK = 0xf0
 
 const LIVENESSES = ['alive', 'dead', 'left'] as const satisfies readonly Liveness[]
 const LIVENESS_MASK = 0x03
 
-/** A tag with the liveness in its low bits. */
+/** Builds an item tag with the liveness encoded in its low bits. */
 export function digestEntryTag(item: number, digestEntry: DigestEntry): number {
   return item | LIVENESSES.indexOf(digestEntry.liveness)
 }
 
-/** Writes the fields after the tag. */
+/** Writes the fields that follow the tag. */
 export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): void {
   writer.text(digestEntry.id)
   writer.varint(digestEntry.generation)
@@ -40,7 +46,7 @@ export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): 
   writer.varint(digestEntry.heartbeat)
 }
 
-/** Reads the fields after the tag; undefined if they are malformed. */
+/** Reads the fields that follow the tag. Returns undefined if they are malformed. */
 export function readDigestEntry(reader: ByteReader, tag: number): DigestEntry | undefined {
   const liveness = LIVENESSES[tag & LIVENESS_MASK]
   const id = reader.text(NODE_ID_BYTES_MAX)

@@ -3,35 +3,40 @@ import type { ByteWriter } from './byte-writer.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from './config.ts'
 
 /**
- * One key of one node, as its owner wrote it last. A deletion is an entry too, because it is
- * replicated.
+ * The latest value of one key of a node. A deletion is stored as an entry too (a tombstone), so
+ * that it can be replicated.
  */
 export interface Entry {
   readonly key: string
   /** Empty when `deleted`. */
   readonly value: string
-  /** Position in the owner's history: each change of any key takes the next number, from 1 on. */
+  /**
+   * The node's version when it wrote this entry. Starts at 1 and increments on every key change.
+   */
   readonly version: number
   readonly deleted: boolean
 }
 
-/** The gossip address of a node. It is the first entry, so every copy, however partial, has it. */
+/**
+ * Holds a node's gossip address. It is always the first entry, so even a partial replica has it.
+ */
 export const ADDRESS_KEY = '_address'
 
 /**
- * The generation with which a process started, announced after it had to take a later one. Of two
- * processes with one id, the one that started first keeps the id. It is then the second entry.
+ * Holds the generation that a process started with. It is set, as the second entry, only after the
+ * process had to bump its generation. When two processes use the same ID, the one that started
+ * first keeps it.
  */
 export const STARTED_KEY = '_started'
 
-/** Whether the key belongs to gossip itself and is hidden from the program. */
+/** Whether the key is reserved for the gossip protocol and hidden from the application. */
 export function isOwnKey(key: string): boolean {
   return key === ADDRESS_KEY || key === STARTED_KEY
 }
 
 /**
- * Writes the fields after an entry's tag. The version is written as the difference to the previous
- * entry, which is small.
+ * Writes the fields that follow an entry's tag. The version is delta-encoded against the previous
+ * entry to keep it small.
  */
 export function writeEntry(writer: ByteWriter, entry: Entry, previousVersion: number): void {
   writer.varint(entry.version - previousVersion)

@@ -1,13 +1,13 @@
 import type { Incarnation } from './incarnation.ts'
 
 /**
- * Changes of the membership and of the keys of nodes, reported after they happened.
+ * Membership and key changes. Each event is emitted after the change has been applied.
  *
- *     joined ─┬─▶ upserted / deleted …            keys of the node, in its own order
- *             ├─▶ unreachable ◀─▶ reachable       silence, and heartbeats again
- *             ├─▶ left                            the node announced it
- *             └─▶ expired                         forgotten with all its keys: dead, long left,
- *                                                 or replaced by a newer process of that id
+ *     joined ─┬─▶ upserted / deleted …          the node's keys, in the order it wrote them
+ *             ├─▶ unreachable ◀─▶ reachable     heartbeats stopped or resumed
+ *             ├─▶ left                          the node announced its departure
+ *             └─▶ expired                       removed with all its keys: dead, left long ago,
+ *                                               or replaced by a newer process with that ID
  */
 export type MembershipEvent =
   | ({ readonly type: 'joined'; readonly id: string; readonly address: string } & Incarnation)
@@ -18,19 +18,26 @@ export type MembershipEvent =
   | { readonly type: 'deleted'; readonly id: string; readonly key: string }
   | ({ readonly type: 'expired'; readonly id: string } & Incarnation)
   /**
-   * This node was declared dead, or found a newer process of its id, and took a new incarnation.
+   * The local node moved to a new incarnation, because it was declared dead or learned of a newer
+   * process with its ID.
    */
   | ({ readonly type: 'reborn'; readonly id: string } & Incarnation)
-  /** This node took its id and announces itself. Before, it asks whether the id is free. */
+  /**
+   * The local node claimed its ID and now advertises itself. Until then it only probes whether the
+   * ID is free.
+   */
   | ({ readonly type: 'claimed'; readonly id: string } & Incarnation)
-  /** Another living process uses this node's id, or wants it. */
+  /** ID conflict: another live process is using the local node's ID or trying to claim it. */
   | {
       readonly type: 'rival'
       readonly id: string
-      /** The gossip address of the other process; '' if unknown. */
+      /** The gossip address of the other process, or '' if unknown. */
       readonly address: string
-      /** This node waits for the id, keeps it, or has left in favour of the other process. */
+      /**
+       * Whether the local node is waiting for the ID, keeps it, or has left the cluster to give it
+       * up.
+       */
       readonly outcome: 'waits' | 'keeps' | 'yields'
     }
-  /** A packet that this node sent to the join address `address` came back to it. */
+  /** A packet that the local node sent to the join address `address` was looped back to it. */
   | { readonly type: 'reflected'; readonly id: string; readonly address: string }

@@ -30,7 +30,7 @@ function clusterOf(peerCount: number): { cluster: ClusterState; exchange: Exchan
   return { cluster, exchange: new Exchange(cluster, CONFIG, random) }
 }
 
-test('Exchange: asks that cannot hold all peers mention each of them in turn', () => {
+test('Exchange: successive digests cover all peers when they do not fit in one packet', () => {
   const { exchange } = clusterOf(200)
   const mentioned = new Set<string>()
   for (let i = 0; i < 100; i++) {
@@ -41,13 +41,13 @@ test('Exchange: asks that cannot hold all peers mention each of them in turn', (
   expect(mentioned.size).toBe(201)
 })
 
-test('Exchange: an ask that holds all peers says that it is complete', () => {
+test('Exchange: marks a digest that lists all peers as complete', () => {
   const ask = decodeMessage(clusterOf(5).exchange.ask(PROOFS, false))
   expect(ask?.complete).toBe(true)
   expect(ask?.digestEntries).toHaveLength(6)
 })
 
-test('Exchange: an answer passes on the heartbeat of a third node', () => {
+test('Exchange: an answer forwards the heartbeat of a third node', () => {
   const { cluster, exchange } = clusterOf(2)
   const [peer] = cluster.peers()
   const heard = { ...(peer?.digestEntry() ?? expect.fail('no peer')), heartbeat: 7 }

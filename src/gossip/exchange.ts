@@ -13,24 +13,24 @@ import type { Tombstone } from './tombstones.ts'
 type Proofs = Pick<Message, 'proof' | 'echo'>
 
 /**
- * How long the end of a node is announced to all peers. Later, only peers that still take it for
- * alive learn of it.
+ * How long a node's death is broadcast to all peers. After that, the notice is sent only to peers
+ * that still report the node as alive.
  */
 const DEATH_NOTICE_MS = 15_000
 
 /**
- * Scuttlebutt reconciliation (van Renesse et al., 2008): writes the three messages of an exchange.
- * ClusterState applies received messages.
+ * Builds the three messages of a Scuttlebutt anti-entropy exchange (van Renesse et al., 2008).
+ * Received messages are applied by ClusterState.
  *
- *     A                                          B
- *       ── ask: all that A knows, by version ──▶    compares
- *      ◀── answer: node deltas where B is ahead, ──    and digest entries where A is
- *       ── push: node deltas where A is ahead ────▶
+ *     A                                               B
+ *       ── ask: A's digest (a version per node) ────▶    compares it with its own state
+ *      ◀── answer: node deltas where B is ahead, ────    and digest entries where A is ahead
+ *       ── push: node deltas where A is ahead ──────▶
  *
- * An answer mentions only nodes about which the asker knows less, which halves it.
+ * An answer lists only the nodes for which the two sides differ, which halves its size.
  */
 export class Exchange {
-  /** The number of items written into messages. */
+  /** Counts the items written to outgoing messages. */
   readonly sent: ItemTally = { digestEntries: 0, entries: 0 }
   private readonly cluster: ClusterState
   private readonly config: GossipConfig
@@ -43,7 +43,9 @@ export class Exchange {
   }
 
   /**
-   * A digest. For an unknown address it is padded, because the answer may not be longer than it.
+   * Builds the digest message that starts an exchange. On first contact it is padded to the full
+   * packet size, because the peer limits its answer to the size of the request until it has
+   * validated our address.
    */
   ask(proofs: Proofs, isStranger: boolean): Uint8Array {
     const room = this.packetRoom()
@@ -53,7 +55,7 @@ export class Exchange {
     return writer.finish()
   }
 
-  /** The complete digest, which starts a reconciliation over a stream. */
+  /** Builds the full digest that starts a sync over a stream. */
   syncAsk(): Uint8Array {
     const writer = new MessageWriter(
       { kind: 'sync-ask', proof: 0, echo: 0 },
@@ -67,7 +69,10 @@ export class Exchange {
     return writer.finish()
   }
 
-  /** The answer to a digest. `bytesMax` limits it while the asker's address is unproven. */
+  /**
+   * Builds the answer to a digest. `bytesMax` limits its size until the sender's address is
+   * validated.
+   */
   answer(proofs: Proofs, ask: Message, nowMs: number, bytesMax: number): Uint8Array[] {
     const room = this.packetRoom()
     const isBounded = bytesMax !== Infinity
@@ -83,7 +88,7 @@ export class Exchange {
     return row.finish()
   }
 
-  /** The changes that the answerer lacks; no packets if there are none. */
+  /** Builds the packets with the changes that the responder is missing, if any. */
   push(proofs: Proofs, answer: Message): Uint8Array[] {
     const row = new PacketRow({ kind: 'push', ...proofs }, this.answerBounds(), this.sent)
     for (const digestEntry of answer.digestEntries) this.writeMissing(row, digestEntry)
@@ -102,11 +107,14 @@ export class Exchange {
     return row.isEmpty ? undefined : row.finish()[0]
   }
 
-  /** Starts at a random peer, so that several packets cover a large cluster. */
+  /**
+   * Starts at a random peer, so that successive digests cover a cluster too large for one packet.
+   */
   private writeDigest(writer: MessageWriter): void {
     const { self } = this.cluster
     writer.digestEntry(self.digestEntry())
-    // Before its id is claimed, this node asks only about that id, so the digest is not complete.
+    // Until its ID is claimed, the node asks only about that ID, so the digest is not marked
+    // complete.
     if (!self.isClaimed) return
     const peers = [...this.cluster.peers()]
     const start = randomBelow(this.random, Math.max(1, peers.length))
@@ -184,7 +192,10 @@ export class Exchange {
   }
 }
 
-/** A message may contain entries of an ended incarnation and of the current one: the later wins. */
+/**
+ * Indexes digest entries by node ID. A message may contain both a dead incarnation and the current
+ * one, in which case the newer wins.
+ */
 function latestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, DigestEntry> {
   const latest = new Map<string, DigestEntry>()
   for (const digestEntry of digestEntries) {
@@ -196,19 +207,22 @@ function latestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, 
   return latest
 }
 
-/** Whether our digest entry has news for the peer, or shows that we lack changes that it has. */
+/**
+ * Whether to send our digest entry: it is newer than the peer's, or shows that we are missing
+ * changes.
+ */
 function isWorthTelling(ours: DigestEntry, theirs: DigestEntry): boolean {
   if (ours.generation !== theirs.generation) return ours.generation > theirs.generation
   return (
     ours.heartbeat > theirs.heartbeat ||
     ours.version < theirs.version ||
     ours.life > theirs.life ||
-    // This also confirms to a leaving node that its notice arrived.
+    // This also acknowledges a leaving node's leave notice.
     ours.liveness === 'left'
   )
 }
 
-/** The digest entry that announces the end of a node. */
+/** Builds the digest entry that announces that a node is dead or has left. */
 function deathNotice({ id, generation, life, left }: Tombstone): DigestEntry {
   return { id, generation, life, liveness: left ? 'left' : 'dead', version: 0, heartbeat: 0 }
 }

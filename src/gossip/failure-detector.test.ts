@@ -20,17 +20,17 @@ function heardEvery(gapsMs: readonly number[]): FailureDetector {
   return detector
 }
 
-test('FailureDetector: tolerates the minimum of a regular peer', () => {
+test('FailureDetector: uses the minimum timeout for a peer with regular heartbeats', () => {
   expect(heardEvery([100]).toleratedMs(1)).toBe(config.unreachableAfterMinMs)
 })
 
-test('FailureDetector: tolerates more of an irregular peer, up to the maximum', () => {
+test('FailureDetector: raises the timeout for a peer with irregular heartbeats, up to the maximum', () => {
   const halting = heardEvery([200, 1_000]).toleratedMs(1)
   expect(halting).toBeGreaterThan(config.unreachableAfterMinMs)
   expect(heardEvery([100, 5_000]).toleratedMs(1)).toBe(config.unreachableAfterMaxMs)
 })
 
-test('LocalHealth: late ticks raise the patience, punctual ones lower it again', () => {
+test('LocalHealth: late ticks raise the timeout multiplier and on-time ticks lower it', () => {
   const health = new LocalHealth(100)
   for (let i = 0; i < 50; i++) health.ticked(500)
   expect(health.patience).toBe(3)
@@ -40,7 +40,7 @@ test('LocalHealth: late ticks raise the patience, punctual ones lower it again',
   expect(health.patience).toBe(1)
 })
 
-test('AwakeClock: a gap counts as one interval, and a step backwards as zero', () => {
+test('AwakeClock: counts a stall as one interval and a backward jump as zero', () => {
   const clock = new AwakeClock(5_000, 100)
   expect(clock.observe(5_900)).toBe(false)
   expect(clock.nowMs).toBe(900)

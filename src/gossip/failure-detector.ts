@@ -1,19 +1,20 @@
 import type { GossipConfig } from './config.ts'
 
-/** Weight of the newest gap in the running averages, which cover about the last twenty gaps. */
+/** The EWMA smoothing factor. The averages cover roughly the last 20 heartbeat intervals. */
 const WEIGHT = 0.05
-/** Silence up to this many mean deviations above the mean gap is tolerated. */
+/** The timeout is the mean heartbeat interval plus this many mean deviations. */
 const DEVIATIONS = 12
 
 /**
- * Judges one peer by the intervals between its heartbeats, whichever path they take.
+ * An adaptive failure detector for one peer, based on the inter-arrival times of its heartbeats
+ * (received directly or through other nodes).
  *
- *     │ │  │ │ │   │ │                  silence
+ *     │ │  │ │ │   │ │                  no heartbeats
  *     └─┴──┴─┴─┴───┴─┴────────────────────────────▶
- *      mean gap ± deviation     min ≤ mean + 12 deviations ≤ max
+ *      mean gap ± deviation     timeout = clamp(mean + 12 deviations, min, max)
  *
- * The bounds take precedence: silence below the minimum is always tolerated, and silence above the
- * maximum never, even with half of all packets lost.
+ * The configured bounds take precedence: the timeout is never below the minimum and never above the
+ * maximum, even at 50% packet loss.
  */
 export class FailureDetector {
   private readonly config: GossipConfig
@@ -27,7 +28,6 @@ export class FailureDetector {
     this.meanGapMs = config.intervalMs
   }
 
-  /** Records a new heartbeat. */
   heard(nowMs: number): void {
     const gap = nowMs - this.lastHeard
     this.deviationMs += WEIGHT * (Math.abs(gap - this.meanGapMs) - this.deviationMs)
@@ -40,8 +40,8 @@ export class FailureDetector {
   }
 
   /**
-   * The silence after which the peer is unreachable. `patience` is at least 1, and higher on a slow
-   * node.
+   * Returns how long the peer may go without a heartbeat before it is marked unreachable.
+   * `timeoutMultiplier` is at least 1, and higher when the local node is overloaded.
    */
   toleratedMs(patience: number): number {
     const { unreachableAfterMinMs, unreachableAfterMaxMs } = this.config
@@ -50,14 +50,14 @@ export class FailureDetector {
   }
 }
 
-/** A tick that is later than this, in intervals, shows that this node is slow. */
+/** A tick delayed by more than this many intervals indicates that the local node is overloaded. */
 const LATE_INTERVALS = 2
 const PATIENCE_MAX = 3
 
 /**
- * Measures how slow this node itself is. Late ticks raise its patience with others, punctual ones
- * lower it. Without this, a node with little processor time would receive heartbeats late and
- * declare healthy peers unreachable.
+ * Tracks how overloaded the local node is. Late ticks raise the multiplier applied to heartbeat
+ * timeouts, and on-time ticks lower it. Without this, a CPU-starved node would process heartbeats
+ * late and declare healthy peers unreachable.
  */
 export class LocalHealth {
   private readonly lateMs: number

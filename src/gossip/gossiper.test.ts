@@ -12,14 +12,14 @@ interface Packet {
   readonly bytes: Uint8Array
 }
 
-/** Nodes whose packets and streams arrive at once. Addresses in `cut` receive nothing. */
+/** A simulated cluster with instant delivery. Addresses in `cut` receive nothing. */
 class Cluster {
   readonly nodes = new Map<string, Gossiper>()
   readonly events = new Map<string, MembershipEvent[]>()
   readonly sent: Packet[] = []
   readonly resolved: string[] = []
   readonly cut = new Set<string>()
-  /** Replaces a packet, as address translation does. */
+  /** Rewrites a packet, to simulate NAT. */
   intercept: (packet: Packet) => Packet | false = () => false
   streamOpened: (to: string) => void = () => {}
   nowMs = 0
@@ -54,7 +54,7 @@ class Cluster {
     while (this.sent.length > 0) this.deliverOne()
   }
 
-  /** Delivers the oldest packet. Its receiver may send further ones. */
+  /** Delivers the oldest queued packet, which may cause more packets to be sent. */
   deliverOne(): void {
     const sent = this.sent.shift()
     const packet = (sent && this.intercept(sent)) || sent
@@ -82,7 +82,7 @@ function pair(): { cluster: Cluster; first: Gossiper; second: Gossiper } {
   return { cluster, first, second }
 }
 
-test('Gossiper: after one contact two nodes know each other and their keys', () => {
+test("Gossiper: two nodes learn each other's keys after one contact", () => {
   const { cluster, first } = pair()
   first.upsertLocal('endpoint:shop', '2')
   cluster.run(300)
@@ -96,7 +96,7 @@ test('Gossiper: after one contact two nodes know each other and their keys', () 
   expect(cluster.events.get('n2')?.at(-1)).toEqual(deleted)
 })
 
-test('Gossiper: detects an address that leads back to itself, and uses streams there', () => {
+test('Gossiper: detects a join address that loops back to itself and contacts it over streams', () => {
   const cluster = new Cluster()
   const node = cluster.add('n1')
   const virtual = '10.0.0.99:8003'
@@ -110,7 +110,7 @@ test('Gossiper: detects an address that leads back to itself, and uses streams t
   expect(streams).toEqual([virtual])
 })
 
-test('Gossiper: a packet of another process with the same id is not a reflection', () => {
+test('Gossiper: does not mistake a packet from another process with the same ID for its own', () => {
   const cluster = new Cluster()
   const node = cluster.add('n1')
   const double = new Cluster().add('n1')
@@ -131,7 +131,7 @@ test('Gossiper: a large state is transferred over a stream', () => {
   expect(second.cluster.peer('n1')?.state.liveSize).toBe(5_001)
 })
 
-test('Gossiper: a silent peer is unreachable, then forgotten, and returns with a new life', () => {
+test('Gossiper: an unresponsive peer becomes unreachable, is removed, and rejoins with a new incarnation', () => {
   const { cluster, second } = pair()
   const types = () => cluster.events.get('n1')?.map(({ type }) => type)
   cluster.cut.add(addressOf('n2'))
@@ -145,7 +145,7 @@ test('Gossiper: a silent peer is unreachable, then forgotten, and returns with a
   expect(second.cluster.self.life).toBe(1)
 })
 
-test('Gossiper: an unreachable peer is reachable again soon after the network is', () => {
+test('Gossiper: an unreachable peer becomes reachable soon after the network recovers', () => {
   const { cluster } = pair()
   cluster.intercept = (packet) => ({ ...packet, to: '10.0.0.99:8003' })
   cluster.run(6_000)
@@ -157,7 +157,7 @@ test('Gossiper: an unreachable peer is reachable again soon after the network is
   }
 })
 
-test('Gossiper: a node that was suspended declares no peer unreachable', () => {
+test('Gossiper: a node does not mark peers unreachable after its own process was suspended', () => {
   const { cluster, first } = pair()
   cluster.nowMs += 3_600_000
   first.tick(cluster.nowMs)
@@ -165,7 +165,7 @@ test('Gossiper: a node that was suspended declares no peer unreachable', () => {
   expect(cluster.events.get('n1')?.map(({ type }) => type)).toEqual(['joined'])
 })
 
-test('Gossiper: peers confirm that a node left, and it stays left', () => {
+test('Gossiper: peers acknowledge a leave notice and the node stays marked as left', () => {
   const { cluster, first } = pair()
   first.leave(cluster.nowMs)
   cluster.run(200)
@@ -174,7 +174,7 @@ test('Gossiper: peers confirm that a node left, and it stays left', () => {
   expect(cluster.events.get('n2')?.map(({ type }) => type)).toEqual(['joined', 'left'])
 })
 
-test('Gossiper: a node without peers has all join addresses resolved repeatedly', () => {
+test('Gossiper: a node without peers keeps re-resolving all join addresses', () => {
   const cluster = new Cluster()
   cluster.add('n1', { join: ['a.example', 'b.example'] })
   cluster.run(10_000)
@@ -182,7 +182,7 @@ test('Gossiper: a node without peers has all join addresses resolved repeatedly'
   expect(cluster.resolved.filter((name) => name === 'b.example').length).toBeGreaterThan(8)
 })
 
-test('Gossiper: an unproven address gets no more bytes than it sent, and changes nothing', () => {
+test('Gossiper: an unvalidated address receives no more bytes than it sent and cannot change state', () => {
   const { cluster, first } = pair()
   for (let i = 0; i < 500; i++) first.upsertLocal(`endpoint:e${i}`, '1')
   const stranger = new Gossiper(
@@ -209,7 +209,7 @@ test('Gossiper: an unproven address gets no more bytes than it sent, and changes
   expect(first.cluster.peer('x')).toBeUndefined()
 })
 
-test('Gossiper: ignores the content of an ask from an unproven address', () => {
+test('Gossiper: ignores the contents of a digest from an unvalidated address', () => {
   const { cluster, first } = pair()
   const peer = first.cluster.peer('n2') ?? expect.fail('n2 is unknown')
   const ask = new MessageWriter({ kind: 'ask', proof: 0, echo: 0 }, 1_400)
@@ -221,8 +221,8 @@ test('Gossiper: ignores the content of an ask from an unproven address', () => {
 
 test.each([
   ['ticks late', 500, ['joined']],
-  ['ticks in time', 0, ['joined', 'unreachable']],
-])('a node that %s judges a silence of six seconds accordingly', (_what, latenessMs, types) => {
+  ['ticks on time', 0, ['joined', 'unreachable']],
+])('Gossiper: failure detection after six seconds without heartbeats on a node that %s', (_what, latenessMs, types) => {
   const { cluster, first } = pair()
   for (const end = cluster.nowMs + 6_000; cluster.nowMs < end;) {
     cluster.nowMs = first.deadline + latenessMs
@@ -232,7 +232,7 @@ test.each([
   expect(cluster.events.get('n1')?.map(({ type }) => type)).toEqual(types)
 })
 
-test('Gossiper: a hundred thousand hostile packets change no state', () => {
+test('Gossiper: 100,000 malicious packets do not change the state', () => {
   const { cluster, first } = pair()
   const overheard: Uint8Array[] = []
   for (let i = 0; i < 100; i++) {
@@ -259,7 +259,7 @@ test('Gossiper: a hundred thousand hostile packets change no state', () => {
   expect(cluster.resolved).toEqual([])
 })
 
-test('Gossiper: replayed packets do not revive a dead node after its tombstone expired', () => {
+test('Gossiper: replayed packets do not resurrect a dead node after its tombstone expires', () => {
   const cluster = new Cluster()
   const config = { tombstoneMs: 1_000, forgetAfterMs: 2_000 }
   const first = cluster.add('n1', config)
@@ -284,7 +284,7 @@ test('Gossiper: replayed packets do not revive a dead node after its tombstone e
   expect(first.cluster.peer('n2')).toBeUndefined()
 })
 
-test('Gossiper: no packet exceeds the maximum size including its sealing', () => {
+test('Gossiper: no packet exceeds the maximum size, including encryption overhead', () => {
   const keys = fc.array(fc.string({ minLength: 1, maxLength: 60 }), { maxLength: 200 })
   fc.assert(
     fc.property(keys, fc.nat({ max: 250 }), (names, packetOverheadBytes) => {
@@ -308,7 +308,7 @@ test('Gossiper: no packet exceeds the maximum size including its sealing', () =>
 test.each([
   ['few keys, in packets', 5],
   ['many keys, over several packets and streams', 3_000],
-])('Gossiper: the receiver counts the same items as the sender: %s', (_what, keyCount) => {
+])('Gossiper: sender and receiver report the same item counts: %s', (_what, keyCount) => {
   const { cluster, first, second } = pair()
   for (let i = 0; i < keyCount; i++) first.upsertLocal(`endpoint:${i}`, '1')
   cluster.run(2_000)
@@ -324,7 +324,7 @@ test.each([
   expect(second.received.digestEntries).toBeGreaterThan(20)
 })
 
-test('Gossiper: forgottenAt is the time at which an unreachable peer is forgotten', () => {
+test('Gossiper: getExpiryTime returns the time at which an unreachable peer is removed', () => {
   const { cluster, first } = pair()
   cluster.run(1_000)
   expect(first.forgottenAt('n2')).toBeUndefined()

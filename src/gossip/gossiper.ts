@@ -14,39 +14,40 @@ import { LocalNode } from './local-node.ts'
 import { PeerWalk } from './peer-walk.ts'
 import { Rejoin } from './rejoin.ts'
 
-/** The services that a Gossiper needs from its host. */
+/** The I/O operations that the host provides to a Gossiper. */
 export interface GossipHost {
-  /** Sends one packet; it may be lost. */
+  /** Sends one datagram. Delivery is not guaranteed. */
   send(address: string, packet: Uint8Array): void
   /** Opens a stream to `address`, sends `message`, and passes the response to `receiveSync`. */
   requestSync(address: string, message: Uint8Array): void
   /** Resolves a join address and passes the resulting addresses to `contact`. */
   resolve(joinAddress: string): void
-  /** Reports a change. Must not call the Gossiper. */
+  /** Reports a membership event. Must not call back into the Gossiper. */
   event(event: MembershipEvent): void
 }
 
 export interface GossiperOptions {
   readonly id: string
   readonly config: GossipConfig
-  /** Must be unpredictable in production: it keys the address proofs. */
+  /** Must be unpredictable in production, because it generates the key for address proofs. */
   readonly random: Random
   readonly host: GossipHost
 }
 
-/** The number of peers that a leaving node informs at once, before its process ends. */
+/** The number of peers that a leaving node notifies immediately, before its process exits. */
 const FAREWELLS = 5
 const CONTACTS_MAX = 64
 const REFLECTING_MAX = 256
-/** Tolerates timers that fire slightly early, and rounding of fractions. */
+/** Tolerance for timers that fire slightly early and for floating-point rounding. */
 const EARLY_MS = 1
-/** A node that has peers receives a datagram within so many intervals. */
+/** A node with peers expects to receive a datagram within this many intervals. */
 const HEARING_INTERVALS = 5
 
 /**
- * The gossip protocol of one node: bytes and `nowMs` in, calls on the host out. The caller calls
- * `tick` at `deadline`, and reads `deadline` again after every call. `nowMs` is in milliseconds and
- * should be monotonic; a clock that jumps delays the detection of failures, but breaks nothing.
+ * The sans-I/O gossip state machine of one node. It takes bytes and `nowMs` as input and acts by
+ * calling the host. The caller must call `tick` at `deadline`, and re-read `deadline` after every
+ * call. `nowMs` should be monotonic. Clock jumps delay failure detection but are otherwise
+ * harmless.
  */
 export class Gossiper {
   readonly cluster: ClusterState
@@ -62,17 +63,19 @@ export class Gossiper {
   private readonly rejoin: Rejoin
   private readonly walk: PeerWalk
   private readonly claim: IdClaim
-  /** The last proof from each address, to be sent back to it. The oldest is removed first. */
+  /**
+   * The latest proof received from each address, to be echoed back. Evicts the oldest entry first.
+   */
   private readonly echoes = new Map<string, number>()
-  /** Addresses whose answers confirmed that this node left. */
+  /** The addresses of the peers that acknowledged the local node's leave notice. */
   private readonly farewellHeardBy = new Set<string>()
-  /** Join addresses that were contacted and belong to no known peer. */
+  /** Join addresses that were contacted and do not belong to a known peer. */
   private sought: readonly string[] = []
-  /** Join addresses that lead back to this node, through the address translation of a service. */
+  /** Join addresses that loop back to this node through NAT, such as a Kubernetes Service IP. */
   private readonly reflecting = new BoundedSet<string>(REFLECTING_MAX)
   private nextTick = 0
   private syncUntil = -1
-  /** When the last datagram of another node arrived. */
+  /** When the last datagram from another node arrived. */
   private heardAt: number
 
   constructor({ id, config, random, host }: GossiperOptions, nowMs: number) {
@@ -83,7 +86,7 @@ export class Gossiper {
     this.clock = new AwakeClock(nowMs, config.intervalMs)
     this.heardAt = this.clock.nowMs
     this.health = new LocalHealth(config.intervalMs)
-    // Proofs expire before this node forgets a peer, so that a replayed packet cannot revive it.
+    // Proofs expire before a dead peer is removed, so a replayed packet cannot resurrect it.
     this.proof = new AddressProof(random, config.forgetAfterMs / 2)
     this.cluster = new ClusterState(new LocalNode(id, config, random), config, (event) => {
       this.host.event(event)
@@ -104,43 +107,52 @@ export class Gossiper {
     return this.exchange.sent
   }
 
-  /** The number of peers that confirmed that this node left. */
+  /** The number of peers that acknowledged the local node's leave notice. */
   get farewellsHeard(): number {
     return this.farewellHeardBy.size
   }
 
-  /** Whether datagrams of other nodes arrive. It turns false before any peer is unreachable. */
+  /** Whether datagrams from other nodes are arriving. Becomes false before any peer times out. */
   get isHearing(): boolean {
     const { unreachableAfterMinMs, intervalMs } = this.config
     const toleratedMs = Math.max(unreachableAfterMinMs / 2, HEARING_INTERVALS * intervalMs)
     return this.clock.nowMs - this.heardAt <= toleratedMs
   }
 
-  /** The addresses at which other nodes may live: those of peers, of dead ones, and to join. */
+  /**
+   * Returns every address where another node may be running: peers, dead nodes and join addresses.
+   */
   otherAddresses(): string[] {
     const peers = [...this.cluster.peers()].filter(({ status }) => status !== 'left')
     const addresses = peers.map(({ address }) => address)
     return [...new Set([...addresses, ...this.rejoin.deadAddresses(), ...this.sought])]
   }
 
-  /** When the peer will be forgotten, on the host's clock; undefined while it is reachable. */
+  /**
+   * Returns when the peer will be removed, on the host's clock, or undefined if it is reachable.
+   */
   forgottenAt(id: string): number | undefined {
     const peer = this.cluster.peer(id)
     if (peer === undefined || peer.status === 'reachable') return undefined
     return this.clock.toNow(peer.since + this.config.forgetAfterMs)
   }
 
-  /** The address of another living process with this node's id while this node waits for it. */
+  /**
+   * While this node waits to claim its ID, the address of the live process that currently holds it.
+   */
   get idHolder(): string | undefined {
     return this.cluster.self.isClaimed ? undefined : this.claim.holderAt(this.clock.nowMs)
   }
 
-  /** Takes the id without an answer, unless another living process is known to have it. */
+  /**
+   * Claims the ID without waiting for a peer's answer, unless another live process is known to hold
+   * it.
+   */
   beginAlone(): void {
     this.claim.beginAlone()
   }
 
-  /** Returns false at the maximum number of keys that peers accept. */
+  /** Sets a local key. Returns false if the per-node key limit has been reached. */
   upsertLocal(key: string, value: string): boolean {
     return this.cluster.self.upsert(key, value)
   }
@@ -149,14 +161,17 @@ export class Gossiper {
     this.cluster.self.delete(key, this.clock.nowMs)
   }
 
-  /** Announces the leave. Keep ticking until `farewellsHeard` is enough or time is up. */
+  /**
+   * Announces that this node is leaving. Keep calling `tick` until `leaveAckCount` is high enough
+   * or the shutdown deadline passes.
+   */
   leave(nowMs: number): void {
     this.observeTime(nowMs)
     this.cluster.self.leave()
     for (let i = 0; i < FAREWELLS; i++) this.visitPeer()
   }
 
-  /** Contacts addresses at which nodes of this cluster may be, unless they are in touch. */
+  /** Contacts candidate node addresses, skipping those that this node already gossips with. */
   contact(addresses: readonly string[], nowMs: number): void {
     this.observeTime(nowMs)
     const inTouch = this.rejoin.addressesInTouch()
@@ -165,7 +180,7 @@ export class Gossiper {
     const chosen = [...missing.slice(start), ...missing.slice(0, start)].slice(0, CONTACTS_MAX)
     this.sought = chosen
     for (const address of chosen) this.seek(address)
-    // Contact the holder directly: its answer is current, and it learns this node's address.
+    // Contact the ID's holder directly to get an up-to-date answer and to tell it our address.
     const { idHolder: holder = '' } = this
     if (holder === '') return
     this.ask(holder)
@@ -179,7 +194,8 @@ export class Gossiper {
     const { nowMs } = this.clock
     if (nowMs < this.nextTick - EARLY_MS) return
     const { self } = this.cluster
-    // A node that can only send must not look alive: its peers would relay to it, and wait for it.
+    // Stop heartbeating if nothing is being received. A node that can only send must not appear
+    // alive, or its peers would relay requests to it and wait for responses.
     if (this.isHearing) self.beat()
     self.collect(nowMs)
     this.cluster.judge(nowMs, this.health.patience)
@@ -189,11 +205,11 @@ export class Gossiper {
     this.visitPeer()
     if (!self.hasLeft) this.reachOut(nowMs)
     const stepMs = this.config.intervalMs / this.config.exchangesPerInterval
-    // Jitter, so that nodes that started together do not stay in step.
+    // Add jitter so that nodes that started together do not stay synchronized.
     this.nextTick = nowMs + stepMs * (0.9 + 0.2 * this.random())
   }
 
-  /** Processes a datagram from any source. */
+  /** Processes a datagram, which may come from an untrusted source. */
   receivePacket(from: string, bytes: Uint8Array, nowMs: number): void {
     this.observeTime(nowMs)
     this.counts.packetsIn += 1
@@ -203,7 +219,7 @@ export class Gossiper {
     else this.dispatch(from, message, bytes.length)
   }
 
-  /** Processes a message from a stream. Returns the message to send back on it. */
+  /** Processes a message received on a stream. Returns the reply, if any. */
   receiveSync(bytes: Uint8Array, nowMs: number): Uint8Array | undefined {
     this.observeTime(nowMs)
     const message = this.read(bytes)
@@ -231,8 +247,8 @@ export class Gossiper {
     if (this.isReflection(message)) return
     this.heardAt = this.clock.nowMs
     const isProven = this.proof.accepts(from, message.echo, this.clock.nowMs)
-    // The content of an unproven packet is ignored: it may be old or forged. The answer has at most
-    // the length of the packet, and carries a proof that the sender can send back.
+    // Ignore the contents of a packet from an unvalidated address, since it may be replayed or
+    // spoofed. The answer is no larger than the request and carries a proof for the sender to echo.
     if (message.kind === 'ask') {
       if (isProven) this.absorb(message)
       this.answer(from, message, isProven ? Infinity : bytes)
@@ -249,12 +265,13 @@ export class Gossiper {
   }
 
   /**
-   * One address may lead to several nodes, as with a service of Kubernetes. Datagrams from one port
-   * keep reaching the same node; each stream may reach another one.
+   * Contacts a join address. One address may front several nodes, as a Kubernetes Service does.
+   * Datagrams from one source port keep reaching the same node, but each stream may reach a
+   * different one.
    */
   private seek(address: string): void {
     const isReflecting = this.reflecting.has(address)
-    // A stream holds the whole digest, so an id that is missing in the answer is unknown there.
+    // A stream carries the full digest, so an ID missing from the answer is unknown to that peer.
     if (isReflecting || !this.cluster.self.isClaimed) {
       this.host.requestSync(address, this.exchange.syncAsk())
     }
@@ -262,8 +279,9 @@ export class Gossiper {
   }
 
   /**
-   * Whether this is this node's own ask. A digest begins with its sender, and only this process can
-   * have issued the proof, which shows the address that it was sent to.
+   * Whether the message is this node's own `ask`, looped back. A digest starts with its sender's
+   * entry, and only this process can have issued the proof, which also identifies the address that
+   * the packet was sent to.
    */
   private isReflection({ kind, digestEntries: [sender], proof }: Message): boolean {
     const { self } = this.cluster
@@ -297,13 +315,13 @@ export class Gossiper {
     this.sendAll(from, this.exchange.answer(proofs, ask, this.clock.nowMs, bytesMax))
   }
 
-  /** Before it has its id, a node reads messages only for what they say about the id. */
+  /** Until its ID is claimed, a node inspects messages only for information about that ID. */
   private noteHolder(message: Message): void {
     this.claim.heard(message, this.clock.nowMs)
     if (this.idHolder === undefined) this.cluster.self.hearAll(message)
   }
 
-  /** Reports another process that asks for this node's id and has not taken it. */
+  /** Reports another process that is probing for this node's ID but has not claimed it. */
   private noteAsker(from: string, { kind, digestEntries: [sender] }: Message): void {
     const { self } = this.cluster
     if (kind !== 'ask' || !self.isClaimed || sender?.id !== self.id) return
@@ -319,7 +337,9 @@ export class Gossiper {
     this.rejoin.hurry()
   }
 
-  /** Of two processes with one id, the one that started first keeps it; the other one leaves. */
+  /**
+   * Resolves an ID conflict: the process that started first keeps the ID and the other one leaves.
+   */
   private resolveRivalry(): void {
     const { self } = this.cluster
     const rival = self.takeRival()
@@ -331,7 +351,7 @@ export class Gossiper {
     for (let i = 0; i < FAREWELLS; i++) this.visitPeer()
   }
 
-  /** Requests a large difference over a stream, one stream at a time. */
+  /** Starts a sync over a stream if this node is far behind. Only one sync runs at a time. */
   private considerSync(from: string, message: Message): void {
     const { nowMs } = this.clock
     const { self } = this.cluster
@@ -352,7 +372,7 @@ export class Gossiper {
     if (peer !== undefined) this.ask(peer.address)
   }
 
-  /** Contacts unreachable peers, and has join addresses resolved. */
+  /** Retries unreachable peers and asks the host to re-resolve the join addresses. */
   private reachOut(nowMs: number): void {
     for (const address of this.rejoin.dueAddresses(nowMs)) this.ask(address)
     for (const joinAddress of this.rejoin.dueJoins(nowMs)) this.host.resolve(joinAddress)
@@ -395,7 +415,7 @@ export class Gossiper {
     for (const packet of packets) {
       assert(
         packet.length + this.config.packetOverheadBytes <= this.config.packetBytesMax,
-        'packets stay within their budget',
+        'a packet must not exceed packetBytesMax',
       )
       this.counts.packetsOut += 1
       this.counts.bytesOut += packet.length
@@ -403,7 +423,10 @@ export class Gossiper {
     }
   }
 
-  /** Returns whether there was a gap. Then peers are not vouched for until their next heartbeat. */
+  /**
+   * Advances the clock and returns whether it detected a stall or jump. If so, peers are not
+   * advertised as alive until their next heartbeat.
+   */
   private observeTime(nowMs: number): boolean {
     const lost = this.clock.observe(nowMs)
     if (lost) this.cluster.distrust(this.clock.nowMs)

@@ -17,14 +17,14 @@ function answerOf(digestEntries: readonly DigestEntry[], address?: string): Mess
   return { ...head, syncAdvised: false, digestEntries, nodeDeltas }
 }
 
-test('IdClaim: an id that a member does not know is free at once', () => {
+test('IdClaim: an ID that is unknown to a member can be claimed immediately', () => {
   const claim = new IdClaim('n', CONFIG)
   expect(claim.isDue(0)).toBe(false)
   claim.heard(answerOf([digestEntry('peer', 1)]), 0)
   expect(claim.isDue(0)).toBe(true)
 })
 
-test('IdClaim: an id is taken while any member vouches for a process at another address', () => {
+test('IdClaim: an ID cannot be claimed while a member reports a live holder at another address', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.beginAlone()
   claim.heard(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], '10.0.0.2:8003'), 0)
@@ -33,26 +33,26 @@ test('IdClaim: an id is taken while any member vouches for a process at another 
   expect([claim.isDue(1_000), claim.holderAt(1_000)]).toEqual([true, undefined])
 })
 
-test('IdClaim: an outdated statement of a member does not reserve an id', () => {
+test('IdClaim: a stale report from a member does not block the claim', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.beginAlone()
   claim.heard(answerOf([digestEntry('n', 1)], '10.0.0.2:8003'), 0)
   expect([claim.isDue(10_000), claim.isDue(10_001)]).toEqual([false, true])
 })
 
-test('IdClaim: an earlier process at the same address does not reserve the id', () => {
+test('IdClaim: a previous process at the same address does not block the claim', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.heard(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], CONFIG.address), 0)
   expect(claim.isDue(0)).toBe(true)
 })
 
-test('IdClaim: answers of starting nodes count after three intervals without a member', () => {
+test('IdClaim: claims the ID after three intervals if only other starting nodes answer', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.heard(answerOf([digestEntry('peer', 0)]), 0)
   expect([claim.isDue(299), claim.isDue(300)]).toEqual([false, true])
 })
 
-test('IdClaim: a packet without the id does not free it', () => {
+test('IdClaim: a datagram that omits the ID does not prove that it is free', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.heard({ ...answerOf([digestEntry('peer', 1)]), kind: 'answer' }, 0)
   claim.heard(answerOf([digestEntry('n', 0)]), 0)

@@ -1,7 +1,7 @@
 import type { Message } from './codec.ts'
 import { ADDRESS_KEY } from './entry.ts'
 
-/** How long answers of nodes that are starting too are not sufficient, in intervals. */
+/** How many intervals to wait for a cluster member if only other starting nodes have answered. */
 const STARTERS_INTERVALS = 3
 
 export interface IdClaimConfig {
@@ -12,14 +12,14 @@ export interface IdClaimConfig {
 }
 
 /**
- * Decides when a starting node may take its id. Until then the node does not announce itself: peers
- * would take it for a restart of the process that has the id, and forget the endpoints of that
- * process.
+ * Decides when a starting node may claim its ID. Until then the node does not advertise itself,
+ * because peers would mistake it for a restart of the process that holds the ID and drop that
+ * process's endpoints.
  *
- *     a member knows no living process with the id      ──▶ taken at once
- *     a member vouches for one at another address       ──▶ waits until no member does
- *     only nodes answer that are starting themselves    ──▶ taken after three intervals
- *     no node answers, and the host calls beginAlone    ──▶ taken at once
+ *     a member knows of no live process with the ID       ──▶ claim immediately
+ *     a member reports a live process at another address  ──▶ wait until no member does
+ *     only other starting nodes answer                    ──▶ claim after three intervals
+ *     no node answers, and the host calls bootstrap       ──▶ claim immediately
  */
 export class IdClaim {
   private readonly id: string
@@ -39,8 +39,8 @@ export class IdClaim {
   }
 
   /**
-   * Reads what a message says about the id. Only a message of a stream is complete enough to show
-   * that the id is free.
+   * Updates the claim from a received message. Only a sync answer is complete enough to prove that
+   * the ID is free.
    */
   heard(message: Message, nowMs: number): void {
     const address = this.holderIn(message)
@@ -51,8 +51,8 @@ export class IdClaim {
   }
 
   /**
-   * The address of the process that has the id, if a member named it recently; '' if it did not
-   * name the address.
+   * Returns the address of the process that holds the ID, if a member reported one recently.
+   * Returns '' if the report did not include the address.
    */
   holderAt(nowMs: number): string | undefined {
     const { holder, config } = this
@@ -70,7 +70,7 @@ export class IdClaim {
 
   private noteFree({ digestEntries }: Message, nowMs: number): void {
     const others = digestEntries.filter(({ id }) => id !== this.id)
-    // This node's own answer, which address translation led back, contains no other node.
+    // An answer that lists no other node is this node's own answer, looped back by NAT.
     if (others.length === 0) return
     this.startersHeardAt ??= nowMs
     if (!others.some(({ heartbeat }) => heartbeat > 0)) return
@@ -86,7 +86,7 @@ export class IdClaim {
     })
     if (!isVouched) return undefined
     const address = nodeDelta?.delta.entries.find(({ key }) => key === ADDRESS_KEY)?.value ?? ''
-    // An earlier process at this address has ended: this process has its port.
+    // A previous process at our own address must have exited, because we now hold its port.
     return address === this.config.address ? undefined : address
   }
 }

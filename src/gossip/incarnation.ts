@@ -1,35 +1,39 @@
 /**
- * One life of one node id.
+ * Identifies one incarnation of a node ID: a process (`generation`) and its refutation counter
+ * (`life`).
  *
  *     generation 1700000000000            generation 1700000360000
  *     ├─ life 0 ─┬─ life 1 ──── crash     ├─ life 0 ───────────────▶
- *                │                        restart: a new process, a new and empty history
- *                declared dead by mistake (network failure): same history, next life
+ *                │                        restart: a new process with empty state
+ *                wrongly declared dead (network failure): same state, next life
  *
- * An incarnation that was declared dead stays dead. A living process that learns of its own death
- * continues with its next life, and peers that hold its history keep it.
+ * An incarnation that was declared dead stays dead. A live process that learns that it was declared
+ * dead refutes this by incrementing `life`, and peers that still have its state keep it.
  */
 export interface Incarnation {
   /**
-   * Identifies the process: the clock at its start in milliseconds, or a higher value if another
-   * process with this id had a later one.
+   * Identifies the process. This is its start time in milliseconds, or a higher value if another
+   * process with the same ID had a higher generation.
    */
   readonly generation: number
-  /** How often this process refuted its own death. */
+  /** How many times this process has refuted its own death, like SWIM's incarnation number. */
   readonly life: number
 }
 
-/** Below zero if `left` is older, as `sort` expects. */
+/** Comparator for `sort`. Returns a negative number if `left` is older. */
 export function compareIncarnations(left: Incarnation, right: Incarnation): number {
   return left.generation - right.generation || left.life - right.life
 }
 
-/** An incarnation that has ended. `left` means that the process announced it, for all its lives. */
+/**
+ * A terminated incarnation. `left` means that the process left gracefully, which covers all
+ * incarnations of its generation.
+ */
 export interface Ended extends Incarnation {
   readonly left: boolean
 }
 
-/** Whether the end of `ended` implies the end of `incarnation`. */
+/** Whether the termination of `terminated` implies that `incarnation` has terminated too. */
 export function isOver(incarnation: Incarnation, ended: Ended): boolean {
   if (incarnation.generation !== ended.generation) {
     return incarnation.generation < ended.generation

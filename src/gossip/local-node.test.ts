@@ -29,7 +29,7 @@ function seen(changes: Partial<DigestEntry>): DigestEntry {
   }
 }
 
-test('LocalNode: a node that is declared dead takes its next life and keeps its history', () => {
+test('LocalNode: refutes a death notice by incrementing its life number and keeps its state', () => {
   const node = newNode()
   const { state } = node
   node.hear(seen({ liveness: 'dead', version: 0 }))
@@ -40,13 +40,13 @@ test('LocalNode: a node that is declared dead takes its next life and keeps its 
 })
 
 test.each([
-  ['a later generation that no peer vouches for', seen({ generation: 105, heartbeat: 0 })],
-  ['a later generation that is dead', seen({ generation: 105, liveness: 'dead' })],
+  ['a higher generation without a heartbeat', seen({ generation: 105, heartbeat: 0 })],
+  ['a higher generation that is dead', seen({ generation: 105, liveness: 'dead' })],
   ['that it left', seen({ liveness: 'left' })],
-  ['changes that it never made', seen({ version: 3 })],
-  ['a life that it never had', seen({ life: 1 })],
+  ['a version that it never wrote', seen({ version: 3 })],
+  ['a life number that it never used', seen({ life: 1 })],
 ])(
-  'LocalNode: takes a later generation with the same keys when it hears of %s',
+  'LocalNode: bumps its generation and keeps its keys when a peer reports %s',
   (_what, digestEntry) => {
     const node = newNode()
     node.upsert('endpoint:gone', '1')
@@ -65,15 +65,15 @@ test.each([
 test.each([
   ['its current state', seen({})],
   ['an earlier generation', seen({ generation: 99, liveness: 'left' })],
-  ['the death of an earlier life', seen({ liveness: 'dead', generation: 99, life: 7 })],
+  ['the death of an earlier incarnation', seen({ liveness: 'dead', generation: 99, life: 7 })],
   ['a generation beyond the maximum', seen({ generation: Number.MAX_SAFE_INTEGER })],
-])('LocalNode: keeps its incarnation when it hears of %s', (_what, digestEntry) => {
+])('LocalNode: keeps its incarnation when a peer reports %s', (_what, digestEntry) => {
   const node = newNode()
   node.hear(digestEntry)
   expect(node.refute(0)).toBe(false)
 })
 
-/** The node hears of a living process of its id at `address`. */
+/** Reports a live process with the node's ID at `address`. */
 function hearOf(node: LocalNode, address: string, generation: number, started?: number): void {
   const entries = [{ key: '_address', value: address, version: 1, deleted: false }]
   if (started !== undefined) {
@@ -83,7 +83,7 @@ function hearOf(node: LocalNode, address: string, generation: number, started?: 
   node.hearKeys(seen({ generation, version: to }), { from: 0, to, collected: 0, entries })
 }
 
-test('LocalNode: of two processes with one id the earlier one takes a later generation', () => {
+test('LocalNode: the older of two processes with the same ID bumps its generation', () => {
   const node = newNode()
   hearOf(node, '10.0.0.2:8003', 105)
   expect(node.takeRival()).toEqual({ address: '10.0.0.2:8003', isOlder: false })
@@ -92,29 +92,29 @@ test('LocalNode: of two processes with one id the earlier one takes a later gene
 })
 
 test.each([
-  ['began first', '10.0.0.2:8003', 99],
-  ['began at the same time at a lower address', '10.0.0.0:8003', 100],
-])('LocalNode: yields its id to a process that %s', (_what, address, started) => {
+  ['started first', '10.0.0.2:8003', 99],
+  ['started at the same time on a lower address', '10.0.0.0:8003', 100],
+])('LocalNode: gives up its ID to a process that %s', (_what, address, started) => {
   const node = newNode()
   hearOf(node, address, 105, started)
   expect(node.takeRival()).toEqual({ address, isOlder: true })
   expect(node.refute(0)).toBe(false)
 })
 
-test('LocalNode: an earlier process at the same address is not a rival', () => {
+test('LocalNode: a previous process at the same address is not an ID conflict', () => {
   const node = newNode()
   hearOf(node, config.address, 105, 99)
   expect(node.takeRival()).toBe(undefined)
   expect(node.refute(0)).toBe(true)
 })
 
-test('LocalNode: waits for the address of a later living process before it reacts', () => {
+test('LocalNode: waits for the address of a newer live process before responding', () => {
   const node = newNode()
   node.hear(seen({ generation: 105 }))
   expect([node.takeRival(), node.refute(0)]).toEqual([undefined, false])
 })
 
-test('LocalNode: each further generation of two competing processes takes longer', () => {
+test('LocalNode: backs off between generation bumps when two processes compete for an ID', () => {
   const node = newNode()
   const times: number[] = []
   for (let nowMs = 0; nowMs < 100_000; nowMs += 50) {
@@ -124,7 +124,7 @@ test('LocalNode: each further generation of two competing processes takes longer
   expect(times.length).toBeLessThan(12)
 })
 
-test('LocalNode: two processes that overtake one generation choose different ones', () => {
+test('LocalNode: two processes that bump past the same generation pick different values', () => {
   const taken = [1, 2].map((seed) => {
     const node = new LocalNode('n', config, seededRandom(seed))
     node.hear(seen({ generation: 105, liveness: 'dead' }))
@@ -134,7 +134,7 @@ test('LocalNode: two processes that overtake one generation choose different one
   expect(taken[0]).not.toBe(taken[1])
 })
 
-test('LocalNode: forgets deletions after deletedKeyMs', () => {
+test('LocalNode: garbage-collects key tombstones after deletedKeyMs', () => {
   const node = newNode()
   node.delete('endpoint:shop', 1_000)
   node.collect(1_000 + config.deletedKeyMs - 1)
@@ -143,7 +143,7 @@ test('LocalNode: forgets deletions after deletedKeyMs', () => {
   expect(node.state.size).toBe(1)
 })
 
-test('LocalNode: refuses keys beyond the maximum, after it forgot deletions', () => {
+test('LocalNode: at the key limit, garbage-collects tombstones before rejecting new keys', () => {
   const node = new LocalNode('n', config, seededRandom(1))
   for (let i = 1; i < ENTRIES_PER_NODE_MAX; i++) expect(node.upsert(`k${i}`, '1')).toBe(true)
   expect(node.upsert('one-more', '1')).toBe(false)
@@ -152,7 +152,7 @@ test('LocalNode: refuses keys beyond the maximum, after it forgot deletions', ()
   expect(node.upsert('one-more', '1')).toBe(true)
 })
 
-test('LocalNode: asserts on reserved keys and on keys that are too long', () => {
+test('LocalNode: throws on reserved and oversized keys', () => {
   const node = newNode()
   expect(() => node.upsert('_address', 'x')).toThrow('belongs to gossip')
   expect(() => node.upsert('k'.repeat(600), 'x')).toThrow('too long')

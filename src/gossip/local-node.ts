@@ -15,26 +15,28 @@ import { NodeState } from './node-state.ts'
 import type { StateDelta } from './node-state.ts'
 import { utf8Length } from './utf8.ts'
 
-/** A higher generation cannot be a clock reading, and would leave no room for a next one. */
+/**
+ * A higher generation cannot be a real timestamp and would leave no room for further increments.
+ */
 const GENERATION_MAX = 2 ** 52
 
 /**
- * A process takes a generation at a random distance beyond the later one that it found. Two
- * processes that do this at once must not choose the same number with different histories.
+ * A process bumps its generation by a random amount past the higher one that it observed. This
+ * keeps two processes that bump concurrently from picking the same generation for different state.
  */
 const GENERATION_STEP_MAX = 1_000_000
 
 /**
- * Two processes with one id could refute each other forever, so each further refutation waits twice
- * as long.
+ * Refutations back off exponentially, because two processes with the same ID could otherwise refute
+ * each other forever.
  */
 const REFUTE_DELAY_MIN_MS = 200
 const REFUTE_DELAY_MAX_MS = 60_000
 
-/** Another living process with this node's id. */
+/** Another live process that uses this node's ID. */
 export interface Rival {
   readonly address: string
-  /** Whether the other process started first, so that this node leaves. */
+  /** Whether the other process started first, in which case this node must leave. */
   readonly isOlder: boolean
 }
 
@@ -44,20 +46,20 @@ interface Deletion {
 }
 
 /**
- * The state that this node announces. Only the program changes its keys. Statements of peers about
- * this node can only make it take its next incarnation, at a tick.
+ * The state that the local node advertises. Only the application changes its keys. What peers
+ * report about this node can only move it to a new incarnation, on the next tick.
  *
- *     statement of a peer                               reaction
- *     "dead", this life                                 next life, same history
- *     "left" although it runs, a later generation,      next generation, history from 1
- *     or changes that it never made
- *     a later generation that lives elsewhere           the same; or this node leaves, if the
- *                                                      other process started first
+ *     a peer reports                                  response
+ *     "dead" for the current life                     next life, same state
+ *     "left" while running, a higher generation,      new generation, versions restart at 1
+ *     or versions that this node never wrote
+ *     a higher generation alive at another address    the same, or leave if the other process
+ *                                                     started first
  */
 export class LocalNode implements Incarnation {
   readonly id: string
   private readonly address: string
-  /** The generation at the start of this process. */
+  /** The generation that this process started with. */
   private readonly started: number
   private readonly deletedKeyMs: number
   private readonly random: Random
@@ -73,7 +75,7 @@ export class LocalNode implements Incarnation {
   private refuteDelayMs = REFUTE_DELAY_MIN_MS
 
   constructor(id: string, config: GossipConfig, random: Random) {
-    assert(id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX, 'a node id is short and not empty')
+    assert(id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX, 'a node ID must be non-empty and within the length limit')
     this.id = id
     this.address = config.address
     this.started = config.generation
@@ -104,7 +106,7 @@ export class LocalNode implements Incarnation {
     return this.departed
   }
 
-  /** Whether this node has its id and announces itself. */
+  /** Whether this node has claimed its ID and is advertising itself. */
   get isClaimed(): boolean {
     return this.claimed
   }
@@ -113,9 +115,9 @@ export class LocalNode implements Incarnation {
     this.claimed = true
   }
 
-  /** Returns false at the maximum number of keys that peers accept. */
+  /** Sets a key. Returns false if the per-node key limit has been reached. */
   upsert(key: string, value: string): boolean {
-    assert(!isOwnKey(key) && key !== '', 'the key belongs to gossip itself')
+    assert(!isOwnKey(key) && key !== '', 'the key is empty or reserved for the gossip protocol')
     assert(utf8Length(key) <= KEY_BYTES_MAX, 'the key is too long')
     assert(utf8Length(value) <= VALUE_BYTES_MAX, 'the value is too long')
     const isNew = this.current.get(key) === undefined
@@ -125,7 +127,7 @@ export class LocalNode implements Incarnation {
   }
 
   delete(key: string, nowMs: number): void {
-    assert(!isOwnKey(key), 'the key belongs to gossip itself')
+    assert(!isOwnKey(key), 'the key is reserved for the gossip protocol')
     const entry = this.current.delete(key)
     if (entry !== undefined) this.deletions.push({ version: entry.version, nowMs })
   }
@@ -139,8 +141,9 @@ export class LocalNode implements Incarnation {
   }
 
   /**
-   * Before the id is claimed, the entry has generation and version 0. Every peer, also of older
-   * builds, then answers with all that it knows about the id, and stores nothing.
+   * Returns this node's digest entry. Until the ID is claimed, the generation and version are 0,
+   * which makes every peer (including older releases) answer with all it knows about the ID and
+   * store nothing.
    */
   digestEntry(): DigestEntry {
     const { id, generation, life, heartbeat } = this
@@ -151,20 +154,22 @@ export class LocalNode implements Incarnation {
     return { id, generation, life, heartbeat, liveness, version: this.current.version }
   }
 
-  /** The other process that was found since the last call. */
+  /** Returns and clears the conflicting process detected since the last call, if any. */
   takeRival(): Rival | undefined {
     const rival = this.rivalFound
     this.rivalFound = undefined
     return rival
   }
 
-  /** Records the statement of a peer about this node. It takes effect in `refute`. */
+  /** Records what a peer reports about this node. Any response happens later, in `refute`. */
   hear(digestEntry: DigestEntry): void {
-    // The keys of a later process, which come separately, tell its address and start.
+    // For a newer live process, wait for its keys, which carry its address and start time.
     if (!this.isLivingLater(digestEntry)) this.note(digestEntry)
   }
 
-  /** Records a statement with keys, which show whether it is about another process. */
+  /**
+   * Records a peer's report that includes keys, which reveal whether it describes another process.
+   */
   hearKeys(digestEntry: DigestEntry, delta: StateDelta): void {
     if (!this.isLivingLater(digestEntry) || delta.from !== 0) return
     const keys = new Map(delta.entries.map(({ key, value }) => [key, value]))
@@ -180,7 +185,7 @@ export class LocalNode implements Incarnation {
     this.note(digestEntry)
   }
 
-  /** Records all statements of a message about this node. */
+  /** Records everything that a message reports about this node. */
   hearAll({ digestEntries, nodeDeltas }: Pick<Message, 'digestEntries' | 'nodeDeltas'>): void {
     for (const digestEntry of digestEntries) if (digestEntry.id === this.id) this.hear(digestEntry)
     for (const { digestEntry, delta } of nodeDeltas) {
@@ -200,7 +205,10 @@ export class LocalNode implements Incarnation {
     }
   }
 
-  /** Takes the next incarnation if one is needed and due. Returns whether it did. */
+  /**
+   * Moves to a new incarnation if a refutation is pending and its backoff has elapsed. Returns
+   * whether it did.
+   */
   refute(nowMs: number): boolean {
     if (nowMs - this.refuteAfter > REFUTE_DELAY_MAX_MS) this.refuteDelayMs = REFUTE_DELAY_MIN_MS
     if (this.accusation === undefined || nowMs < this.refuteAfter) return false
@@ -212,7 +220,7 @@ export class LocalNode implements Incarnation {
     return true
   }
 
-  /** Forgets deletions after the time in which all connected peers have received them. */
+  /** Garbage-collects key tombstones that are old enough to have reached all connected peers. */
   collect(nowMs: number): void {
     const due = this.deletions.findIndex((deletion) => deletion.nowMs > nowMs - this.deletedKeyMs)
     this.collectFirst(due === -1 ? this.deletions.length : due)
@@ -234,7 +242,10 @@ export class LocalNode implements Incarnation {
     return isCondemned ? { generation, life: life + 1 } : undefined
   }
 
-  /** Starts a new history with the same keys: the address first, then the start. */
+  /**
+   * Rebuilds the state with the same keys and fresh versions, starting with the address and start
+   * time.
+   */
   private rewriteHistory(): void {
     const fresh = new NodeState()
     fresh.upsert(ADDRESS_KEY, this.address)

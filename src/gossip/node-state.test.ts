@@ -30,7 +30,7 @@ const op: fc.Arbitrary<Op> = fc.record({
   n: fc.nat({ max: 9 }),
 })
 
-test('NodeState: a copy that receives all deltas equals its owner', () => {
+test('NodeState: a replica that receives all deltas matches the original', () => {
   fc.assert(
     fc.property(fc.array(op, { maxLength: 120 }), (ops) => {
       const owner = new NodeState()
@@ -66,7 +66,7 @@ test('NodeState: a copy that receives all deltas equals its owner', () => {
   )
 })
 
-test('NodeState: an equal value and the deletion of a missing key are not changes', () => {
+test('NodeState: setting an unchanged value or deleting a missing key is a no-op', () => {
   const state = new NodeState()
   state.upsert('a', '1')
   expect(state.upsert('a', '1')).toBeUndefined()
@@ -74,7 +74,7 @@ test('NodeState: an equal value and the deletion of a missing key are not change
   expect(state.version).toBe(1)
 })
 
-test('NodeState: ignores a delta beyond a gap, and one that it already has', () => {
+test('NodeState: ignores a delta that leaves a version gap or was already applied', () => {
   const owner = new NodeState()
   for (let i = 0; i < 6; i++) owner.upsert(`k${i}`, '1')
   const copy = new NodeState()
@@ -84,7 +84,7 @@ test('NodeState: ignores a delta beyond a gap, and one that it already has', () 
   expect(copy.version).toBe(6)
 })
 
-test('NodeState: a copy that missed a forgotten deletion takes a snapshot', () => {
+test('NodeState: a replica that missed a garbage-collected tombstone is replaced by a snapshot', () => {
   const owner = new NodeState()
   owner.upsert('stays', '1')
   owner.upsert('goes', '1')
@@ -100,7 +100,7 @@ test('NodeState: a copy that missed a forgotten deletion takes a snapshot', () =
   ])
 })
 
-test('NodeState: a snapshot also removes deleted keys from the copy', () => {
+test('NodeState: a snapshot also removes tombstones from the replica', () => {
   const owner = new NodeState()
   owner.upsert('key', '1')
   owner.delete('key')
@@ -113,7 +113,7 @@ test('NodeState: a snapshot also removes deleted keys from the copy', () => {
   expect([...copy.entries()]).toEqual([])
 })
 
-test('NodeState: forgetting deletions changes no version', () => {
+test('NodeState: garbage-collecting tombstones does not change versions', () => {
   const owner = new NodeState()
   owner.upsert('a', '1')
   owner.upsert('b', '1')
@@ -124,7 +124,7 @@ test('NodeState: forgetting deletions changes no version', () => {
   expect(owner.version).toBe(3)
 })
 
-test('NodeState: ten thousand changes of one key keep one entry', () => {
+test('NodeState: keeps a single entry after 10,000 updates to one key', () => {
   const state = new NodeState()
   for (let i = 0; i < 10_000; i++) state.upsert('hot', String(i))
   expect([...state.after(0)]).toHaveLength(1)

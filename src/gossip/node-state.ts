@@ -2,29 +2,30 @@ import { assert } from '../std/assert.ts'
 import { ENTRIES_PER_NODE_MAX } from './config.ts'
 import type { Entry } from './entry.ts'
 
-/** The changes of one node in `(from, to]`, oldest first. */
+/** A node's changes in the version range `(from, to]`, oldest first. */
 export interface StateDelta {
   readonly from: number
   readonly to: number
   /**
-   * Deletions up to this version are forgotten. So the delta is valid only for a reader beyond it,
-   * or from zero.
+   * Tombstones up to this version have been garbage-collected. The delta is therefore valid only if
+   * the reader has reached this version or the delta starts at 0.
    */
   readonly collected: number
   readonly entries: readonly Entry[]
 }
 
 /**
- * The versioned keys of one node: the owner's, or a copy at some peer.
+ * The versioned key-value state of one node, held either by the node itself or as a replica on a
+ * peer.
  *
- *     log    [ a·1 ][ b·2 ][ a·3 ][ c·4 ][ b̶·5 ]      b̶: deleted
- *               ✗      ✗                              superseded: no longer what the key map holds
+ *     log    [ a·1 ][ b·2 ][ a·3 ][ c·4 ][ b̶·5 ]      b̶: tombstone
+ *               ✗      ✗                              ✗: superseded by a later entry
  *     keys   a → a·3    b → b̶·5    c → c·4
  *
- *     collected = 5 removes b; a copy at version 2 can then no longer be updated step by
- *     step, because it would keep b. A snapshot replaces it.
+ * Raising the GC watermark to 5 removes b's tombstone. A replica at version 2 can then no longer be
+ * updated incrementally, because it would keep b, so it is replaced by a snapshot.
  *
- * A copy at version v holds every key whose last change was at or before v.
+ * Invariant: a replica at version v holds every key whose latest change is at or before v.
  */
 export class NodeState {
   private readonly keys = new Map<string, Entry>()
@@ -41,12 +42,12 @@ export class NodeState {
     return this.collectedVersion
   }
 
-  /** Keys, deleted ones included. */
+  /** The number of keys, including tombstones. */
   get size(): number {
     return this.keys.size
   }
 
-  /** Keys that are not deleted. */
+  /** The number of keys, excluding tombstones. */
   get liveSize(): number {
     return this.liveCount
   }
@@ -56,26 +57,26 @@ export class NodeState {
     return entry === undefined || entry.deleted ? undefined : entry.value
   }
 
-  /** All entries, deleted ones included, in no particular order. */
+  /** Returns all entries, including tombstones, in no particular order. */
   entries(): Iterable<Entry> {
     return this.keys.values()
   }
 
-  /** Sets a key of the owner. Returns undefined if the value is the same. */
+  /** Sets a key of the local node. Returns undefined if the value is unchanged. */
   upsert(key: string, value: string): Entry | undefined {
     if (this.get(key) === value) return undefined
     return this.put({ key, value, version: this.lastVersion + 1, deleted: false })
   }
 
-  /** Deletes a key of the owner. Returns undefined if it does not exist. */
+  /** Deletes a key of the local node. Returns undefined if the key does not exist. */
   delete(key: string): Entry | undefined {
     if (this.get(key) === undefined) return undefined
     return this.put({ key, value: '', version: this.lastVersion + 1, deleted: true })
   }
 
-  /** Forgets deletions up to and including `version`. Versions do not change. */
+  /** Garbage-collects tombstones up to and including `version`. Does not change any version. */
   collect(version: number): void {
-    assert(version <= this.lastVersion, 'only the past can be forgotten')
+    assert(version <= this.lastVersion, 'the GC watermark must not exceed the current version')
     if (version <= this.collectedVersion) return
     const start = this.indexAfter(this.collectedVersion)
     this.collectedVersion = version
@@ -87,7 +88,7 @@ export class NodeState {
     this.trimLog()
   }
 
-  /** The changes after `version`, oldest first. */
+  /** Yields the changes after `version`, oldest first. */
   *after(version: number): Generator<Entry> {
     for (let i = this.indexAfter(version); i < this.log.length; i++) {
       const entry = this.log[i] as Entry
@@ -96,8 +97,8 @@ export class NodeState {
   }
 
   /**
-   * Updates a copy. Returns the entries that changed: none if the delta is outdated or begins after
-   * a gap.
+   * Applies a delta to a replica and returns the entries that changed. Ignores a delta that is
+   * stale or would leave a version gap.
    */
   apply(delta: StateDelta): readonly Entry[] {
     if (delta.to <= this.lastVersion || delta.from > this.lastVersion) return []
@@ -120,7 +121,7 @@ export class NodeState {
     return changed
   }
 
-  /** Replaces an outdated copy by a snapshot. Keys that are not in it are deleted. */
+  /** Replaces an outdated replica with a snapshot. Keys missing from the snapshot are deleted. */
   private replace(delta: StateDelta): readonly Entry[] {
     const isSnapshot = delta.from === 0 && delta.to >= delta.collected
     if (!isSnapshot || delta.entries.length > ENTRIES_PER_NODE_MAX) return []
@@ -159,8 +160,8 @@ export class NodeState {
   }
 
   /**
-   * Rebuilds the log when more than half of it is superseded, so that each change costs constant
-   * time on average.
+   * Compacts the log once more than half of it is superseded, which keeps the cost per change
+   * amortized constant.
    */
   private trimLog(): void {
     if (this.log.length > 2 * this.keys.size + 16) this.rebuildLog()
@@ -170,7 +171,7 @@ export class NodeState {
     this.log = [...this.keys.values()].sort((left, right) => left.version - right.version)
   }
 
-  /** Index of the first log slot beyond `version`. */
+  /** Returns the index of the first log entry with a version above `version`. */
   private indexAfter(version: number): number {
     let low = 0
     let high = this.log.length

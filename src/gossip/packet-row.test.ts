@@ -17,7 +17,7 @@ function digestEntryOf(state: NodeState): DigestEntry {
   return { id: 'n', generation: 1, life: 0, liveness: 'alive', version, heartbeat: 1 }
 }
 
-test('PacketRow: a node delta that does not fit continues in the next packets', () => {
+test('PacketBatch: splits a large node delta across packets', () => {
   const state = bigState()
   const row = new PacketRow(HEAD, { bytesMax: 500, packetsMax: 20 })
   expect(row.nodeDelta(digestEntryOf(state), state, 0)).toBe(true)
@@ -31,7 +31,7 @@ test('PacketRow: a node delta that does not fit continues in the next packets', 
   expect(copy.version).toBe(state.version)
 })
 
-test('PacketRow: leaves out what exceeds the maximum number of packets', () => {
+test('PacketBatch: drops changes that exceed the maximum number of packets', () => {
   const state = bigState()
   const row = new PacketRow(HEAD, { bytesMax: 500, packetsMax: 2 })
   expect(row.nodeDelta(digestEntryOf(state), state, 0)).toBe(false)
@@ -41,9 +41,9 @@ test('PacketRow: leaves out what exceeds the maximum number of packets', () => {
 })
 
 test.each([
-  ['an empty one', 0],
-  ['one with a digest entry', 1],
-])('PacketRow: %s advises a stream for a snapshot that does not fit', (_what, digestEntries) => {
+  ['an empty batch', 0],
+  ['a batch with a digest entry', 1],
+])('PacketBatch: %s suggests a stream sync when a snapshot does not fit', (_what, digestEntries) => {
   const state = bigState()
   state.collect(state.version)
   const row = new PacketRow(HEAD, { bytesMax: 500, packetsMax: 1 })

@@ -8,12 +8,13 @@ export interface RowBounds {
 }
 
 /**
- * One message in several packets, each of which is usable without the others:
+ * Splits one message across several packets, each of which can be decoded independently:
  *
  *     [ header │ digest entries │ a·1 a·2 ] [ header │ a·3 a·4 b·1 ] [ header │ b·2 ]
  *
  * A node delta that does not fit continues in the next packet. If the first packet is lost, the
- * second one begins after a gap, and its changes come again in the next exchange.
+ * receiver ignores the continuation because of the version gap, and the changes are resent in the
+ * next exchange.
  */
 export class PacketRow {
   private readonly head: Pick<Message, 'kind' | 'proof' | 'echo'>
@@ -23,7 +24,7 @@ export class PacketRow {
   private open: MessageWriter
   private isSyncAdvised = false
 
-  /** Adds the number of written items to `tally`. */
+  /** `counters` is incremented for each item written. */
   constructor(
     head: Pick<Message, 'kind' | 'proof' | 'echo'>,
     bounds: RowBounds,
@@ -43,9 +44,8 @@ export class PacketRow {
   }
 
   /**
-   * Writes the changes that the reader lacks. Returns false if some did not fit. A snapshot is
-   * written completely or not at all; if it does not fit, the reader is advised to ask over a
-   * stream.
+   * Writes the changes that the reader is missing. Returns false if some did not fit. A snapshot is
+   * written in full or not at all. If it does not fit, the reader is told to sync over a stream.
    */
   nodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): boolean {
     let reached = readerVersion
@@ -58,12 +58,12 @@ export class PacketRow {
     }
   }
 
-  /** The packets: at least one, even if it has no items. */
+  /** Returns the encoded packets. There is always at least one, even if it has no items. */
   finish(): Uint8Array[] {
     return [...this.done, this.open].map((page) => page.finish())
   }
 
-  /** Whether the row has no items and does not advise a stream. */
+  /** Whether the batch has no items and does not ask the reader to sync over a stream. */
   get isEmpty(): boolean {
     return this.done.length === 0 && this.open.isEmpty && !this.isSyncAdvised
   }

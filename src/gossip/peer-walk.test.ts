@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { PeerWalk } from './peer-walk.ts'
 
-test('PeerWalk: visits each peer once before it visits one again', () => {
+test('PeerSelector: selects every peer once before repeating any', () => {
   const walk = new PeerWalk(seededRandom(1))
   const ids = ['a', 'b', 'c', 'd', 'e']
   for (let round = 0; round < 20; round++) {
@@ -16,7 +16,7 @@ test('PeerWalk: visits each peer once before it visits one again', () => {
   }
 })
 
-test('PeerWalk: skips excluded peers, and returns undefined without peers', () => {
+test('PeerSelector: skips ineligible peers and returns undefined if there are none', () => {
   const walk = new PeerWalk(seededRandom(1))
   const next = (ids: readonly string[]) =>
     walk.next(

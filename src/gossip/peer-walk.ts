@@ -1,8 +1,8 @@
 import { randomBelow, type Random } from '../std/prng.ts'
 
 /**
- * Visits each peer once in a random order, then again in another one (SWIM, Das et al., 2002,
- * §4.3), so that no peer waits longer than two rounds.
+ * Selects gossip targets in shuffled round-robin order, reshuffling after each pass (SWIM, Das et
+ * al., 2002, §4.3). Every peer is therefore contacted at least once in two passes.
  */
 export class PeerWalk {
   private readonly random: Random
@@ -12,7 +12,7 @@ export class PeerWalk {
     this.random = random
   }
 
-  /** The next peer of `ids()` to visit; undefined if `isWelcome` excludes all. */
+  /** Returns the next peer from `ids()`, or undefined if none is eligible. */
   next(ids: () => Iterable<string>, isWelcome: (id: string) => boolean): string | undefined {
     return this.take(isWelcome) ?? this.refill(ids, isWelcome)
   }

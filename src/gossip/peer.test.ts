@@ -23,13 +23,13 @@ function steadyPeer(): Peer {
   return peer
 }
 
-test('Peer: a heartbeat counts whichever node reports it', () => {
+test('Peer: accepts a heartbeat regardless of which node reports it', () => {
   const peer = steadyPeer()
   peer.hear(digestEntry(21), 5_000, true)
   expect(peer.fallsSilent(5_500, 1)).toBe(false)
 })
 
-test('Peer: an unreachable peer is reachable again after ten heartbeats, not after one', () => {
+test('Peer: an unreachable peer needs ten heartbeats, not one, to become reachable again', () => {
   const peer = steadyPeer()
   expect(peer.fallsSilent(SILENCE_MS, 1)).toBe(true)
   const isBack = Array.from({ length: 10 }, (_, i) => {
@@ -39,13 +39,13 @@ test('Peer: an unreachable peer is reachable again after ten heartbeats, not aft
   expect(peer.status).toBe('reachable')
 })
 
-test('Peer: patience extends the tolerated silence', () => {
+test('Peer: the timeout multiplier extends the heartbeat timeout', () => {
   const atMs = 2_000 + 1.5 * DEFAULT_GOSSIP.unreachableAfterMinMs
   expect(steadyPeer().fallsSilent(atMs, 1)).toBe(true)
   expect(steadyPeer().fallsSilent(atMs, 3)).toBe(false)
 })
 
-test('Peer: is doubtful after half of the tolerated silence, not after a heartbeat', () => {
+test('Peer: becomes suspect after half the heartbeat timeout, until the next heartbeat', () => {
   const peer = steadyPeer()
   expect(peer.isDoubtful(2_100)).toBe(false)
   expect(peer.isDoubtful(SILENCE_MS)).toBe(true)

@@ -5,19 +5,21 @@ import type { Incarnation } from './incarnation.ts'
 import { NodeState } from './node-state.ts'
 
 /**
- *     reachable ──silence──▶ unreachable ──silence──▶ (forgotten: a tombstone)
+ * A peer's status, as seen by the local failure detector.
+ *
+ *     reachable ──timeout──▶ unreachable ──timeout──▶ (removed, leaving a tombstone)
  *         │    ◀─heartbeats──     │
- *         └───── it announced ────┴──▶ left ──────────▶ (forgotten: a tombstone)
+ *         └───── leave notice ────┴──▶ left ────────▶ (removed, leaving a tombstone)
  */
 export type PeerStatus = 'reachable' | 'unreachable' | 'left'
 
 /**
- * New heartbeats that make an unreachable peer reachable again. The last ones of a crashed node may
- * still arrive late from a peer that received more of them.
+ * How many new heartbeats an unreachable peer needs to become reachable again. One is not enough,
+ * because the last heartbeats of a crashed node may still arrive late through other peers.
  */
 const RETURN_HEARTBEATS = 10
 
-/** Another node as this one knows it: a copy of its state, and its heartbeats. */
+/** The local view of a remote node: a replica of its state, plus its heartbeat history. */
 export class Peer implements Incarnation {
   readonly id: string
   readonly generation: number
@@ -28,7 +30,7 @@ export class Peer implements Incarnation {
   private currentSince: number
   private lastHeartbeat: number
   private returnHeartbeat = 0
-  /** Whether a heartbeat arrived since this node was suspended last. */
+  /** Whether a heartbeat has arrived since the local process last stalled. */
   private fresh = true
   private place = ''
 
@@ -49,7 +51,7 @@ export class Peer implements Incarnation {
     return this.currentStatus
   }
 
-  /** When its status changed last. */
+  /** When the peer's status last changed. */
   get since(): number {
     return this.currentSince
   }
@@ -58,7 +60,7 @@ export class Peer implements Incarnation {
     return this.place
   }
 
-  /** Its last heartbeat if this node can vouch that the peer lives, else 0. */
+  /** The peer's latest heartbeat, or 0 if the local node cannot confirm that the peer is alive. */
   get vouchedHeartbeat(): number {
     return this.fresh && this.currentStatus === 'reachable' ? this.lastHeartbeat : 0
   }
@@ -74,8 +76,8 @@ export class Peer implements Incarnation {
   }
 
   /**
-   * Records the heartbeat of a digest entry of the same process. Returns whether the peer is
-   * reachable again. `isNews` is false for messages that may have waited in buffers.
+   * Records the heartbeat in a digest entry for this process. Returns true if the peer became
+   * reachable again. `isFresh` is false for messages that may have been buffered during a stall.
    */
   hear(digestEntry: DigestEntry, nowMs: number, isNews: boolean): boolean {
     if (this.currentStatus === 'left') return false
@@ -89,7 +91,7 @@ export class Peer implements Incarnation {
     return isBack
   }
 
-  /** Marks the peer as unreachable after too long a silence. Returns whether it did. */
+  /** Marks the peer as unreachable if its heartbeat timeout has elapsed. Returns whether it did. */
   fallsSilent(nowMs: number, patience: number): boolean {
     if (this.currentStatus !== 'reachable') return false
     if (this.detector.silenceMs(nowMs) <= this.detector.toleratedMs(patience)) return false
@@ -98,20 +100,23 @@ export class Peer implements Incarnation {
     return true
   }
 
-  /** Marks the peer as left. Returns false if it had left before. */
+  /** Marks the peer as left. Returns false if it had already left. */
   departs(nowMs: number): boolean {
     if (this.currentStatus === 'left') return false
     this.become('left', nowMs)
     return true
   }
 
-  /** Whether this node should accept a death notice of the peer. */
+  /**
+   * Whether the local node also suspects the peer, and should therefore accept a death notice for
+   * it.
+   */
   isDoubtful(nowMs: number): boolean {
     if (this.currentStatus !== 'reachable' || !this.fresh) return true
     return this.detector.silenceMs(nowMs) > this.detector.toleratedMs(1) / 2
   }
 
-  /** This node was suspended: it does not vouch for the peer until the next heartbeat. */
+  /** Called after a local stall. The peer is not advertised as alive until its next heartbeat. */
   distrust(): void {
     this.fresh = false
   }

@@ -3,18 +3,18 @@ import type { ClusterState } from './cluster-state.ts'
 import type { GossipConfig } from './config.ts'
 
 /**
- * Unreachable peers are contacted this many times as often as dead ones, because they are more
- * likely to return.
+ * Unreachable peers are retried this many times more often than dead ones, because they are more
+ * likely to come back.
  */
 const UNREACHABLE_SHARE = 4
 
 /**
- * Chooses the addresses to contact beyond the reachable peers. It never gives up, so that a
- * partition of any length heals:
+ * Schedules reconnection attempts to addresses other than those of reachable peers. It retries
+ * forever, so a partition heals no matter how long it lasted:
  *
  *     unreachable for a minute ──▶ dead for an hour ──▶ unknown
- *     its address is contacted     also contacted       found through the join addresses,
- *                                                      which are always contacted
+ *     its address is retried       still retried        rediscovered through the join
+ *                                                       addresses, which are always retried
  */
 export class Rejoin {
   private readonly cluster: ClusterState
@@ -32,7 +32,7 @@ export class Rejoin {
     this.joinIndex = randomBelow(random, Math.max(1, config.join.length))
   }
 
-  /** Addresses that need no contact: this node's own, and those of reachable peers. */
+  /** Returns the addresses that need no retry: the local node's and those of reachable peers. */
   addressesInTouch(): Set<string> {
     const addresses = new Set([this.config.address])
     for (const peer of this.cluster.peers()) {
@@ -41,7 +41,7 @@ export class Rejoin {
     return addresses
   }
 
-  /** Addresses of unreachable and dead peers to contact now. */
+  /** Returns the addresses of unreachable and dead peers that are due for a retry. */
   dueAddresses(nowMs: number): string[] {
     const { rejoinIntervalMs } = this.config
     const due: (string | undefined)[] = []
@@ -57,8 +57,8 @@ export class Rejoin {
   }
 
   /**
-   * Join addresses to resolve now: all of them while this node has no reachable peer, else one
-   * after another.
+   * Returns the join addresses to resolve now: all of them while no peer is reachable, otherwise
+   * one at a time in round-robin order.
    */
   dueJoins(nowMs: number): readonly string[] {
     const { join, rejoinIntervalMs } = this.config
@@ -69,7 +69,7 @@ export class Rejoin {
     return [join[this.joinIndex] as string]
   }
 
-  /** Has the join addresses resolved at the next tick. */
+  /** Makes the join addresses due on the next tick. */
   hurry(): void {
     this.nextJoin = 0
   }
@@ -81,8 +81,8 @@ export class Rejoin {
   }
 
   /**
-   * Addresses of dead nodes, without those of nodes that left and those that a reachable peer uses
-   * now.
+   * Returns the addresses of dead nodes, excluding nodes that left gracefully and addresses that a
+   * reachable peer now uses.
    */
   deadAddresses(): string[] {
     const inTouch = this.addressesInTouch()

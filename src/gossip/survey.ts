@@ -1,26 +1,26 @@
 import { decodeMessage, MessageWriter } from './codec.ts'
 import type { DigestEntry } from './digest.ts'
 
-/** What the node at an address says of itself and of the cluster. */
+/** A probed node's report about itself and the cluster. */
 export interface Survey {
-  /** Its generation is 0 until it has taken its id. */
+  /** The probed node's own entry. Its generation is 0 until it has claimed its ID. */
   readonly sender: DigestEntry
-  /** All nodes that it knows, with the versions that it holds. */
+  /** All nodes that the probed node knows, with the versions of its replicas. */
   readonly nodes: readonly DigestEntry[]
 }
 
 const ASK_BYTES_MAX = 64
 
 /**
- * The message of a stream that asks for a survey: a digest without entries. A node of any release
- * answers it with an entry of each node, its own first, and learns nothing from it.
+ * Builds a probe request, which is an empty digest sent over a stream. A node of any release
+ * answers with one digest entry per node, its own first, and does not change its state.
  */
 export function surveyAsk(): Uint8Array {
   const tally = { digestEntries: 0, entries: 0 }
   return new MessageWriter({ kind: 'sync-ask', proof: 0, echo: 0 }, ASK_BYTES_MAX, tally).finish()
 }
 
-/** Undefined when the bytes are no answer to `surveyAsk`. */
+/** Parses the response to a probe request. Returns undefined if the bytes are not one. */
 export function readSurvey(bytes: Uint8Array): Survey | undefined {
   const message = decodeMessage(bytes)
   if (message?.kind !== 'sync-answer') return undefined

@@ -22,7 +22,7 @@ function buried(endings: readonly Tombstone[]): boolean[] {
   return covered
 }
 
-test('Tombstones: cover the same incarnations in any order of ends', () => {
+test('Tombstones: cover the same incarnations regardless of insertion order', () => {
   const shuffled = fc
     .array(ending, { maxLength: 6 })
     .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })))
@@ -34,7 +34,7 @@ test('Tombstones: cover the same incarnations in any order of ends', () => {
   )
 })
 
-test('Tombstones: a death ends a life and the earlier ones, a leave all lives of a process', () => {
+test('Tombstones: a death covers that incarnation and earlier ones, a leave covers the whole generation', () => {
   const tombstones = new Tombstones()
   const one = { address: '', since: 0, generation: 7 }
   tombstones.bury({ ...one, id: 'died', life: 2, left: false })
@@ -46,7 +46,7 @@ test('Tombstones: a death ends a life and the earlier ones, a leave all lives of
   expect(tombstones.covers('went', { generation: 8, life: 0 })).toBe(false)
 })
 
-test('Tombstones: at the maximum number the oldest is removed', () => {
+test('Tombstones: evict the oldest entry when full', () => {
   const tombstones = new Tombstones()
   for (let i = 0; i < TOMBSTONES_MAX + 5; i++) {
     tombstones.bury({ id: `n${i}`, generation: 1, life: 0, left: false, address: '', since: i })

@@ -2,20 +2,20 @@ import { BoundedMap } from '../std/bounded-map.ts'
 import { TOMBSTONES_MAX } from './config.ts'
 import { compareIncarnations, isOver, type Ended, type Incarnation } from './incarnation.ts'
 
-/** The record that an incarnation has ended. */
+/** Records that an incarnation is dead or has left. */
 export interface Tombstone extends Ended {
   readonly id: string
   /**
-   * The last address, contacted now and then because the node may only have been unreachable. '' if
-   * unknown.
+   * The node's last address, or '' if unknown. It is retried periodically, because the node may
+   * only have been partitioned.
    */
   readonly address: string
   readonly since: number
 }
 
-/** The latest tombstone of each node id. At the maximum number the oldest is removed. */
+/** Keeps the latest tombstone for each node ID. Evicts the oldest when full. */
 export class Tombstones {
-  /** Ordered by `since`, oldest first: a changed tombstone moves to the end. */
+  /** Ordered by `since`, oldest first. An updated tombstone moves to the end. */
   private readonly byId = new BoundedMap<string, Tombstone>(TOMBSTONES_MAX)
 
   get size(): number {
@@ -30,13 +30,13 @@ export class Tombstones {
     return this.byId.values()
   }
 
-  /** Whether this incarnation is known to have ended. */
+  /** Whether the incarnation is known to be dead or to have left. */
   covers(id: string, incarnation: Incarnation): boolean {
     const tombstone = this.byId.get(id)
     return tombstone !== undefined && isOver(incarnation, tombstone)
   }
 
-  /** Records the end of an incarnation. An older end never replaces a newer one. */
+  /** Adds a tombstone, unless a newer one already exists for the node. */
   bury(tombstone: Tombstone): void {
     const known = this.byId.get(tombstone.id)
     if (known !== undefined && isKnown(known, tombstone)) return
@@ -45,7 +45,7 @@ export class Tombstones {
     this.byId.set(tombstone.id, { ...tombstone, left })
   }
 
-  /** Forgets tombstones older than `before`. */
+  /** Removes tombstones created before `cutoffMs`. */
   expire(before: number): void {
     for (const tombstone of this.byId.values()) {
       if (tombstone.since >= before) return

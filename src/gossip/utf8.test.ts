@@ -11,7 +11,7 @@ function encode(text: string): Uint8Array {
 const points = fc.oneof(fc.nat({ max: 0x7f }), fc.nat({ max: 0xffff }), fc.nat({ max: 0x10ffff }))
 const anyText = fc.array(points, { maxLength: 20 }).map((all) => String.fromCodePoint(...all))
 
-test('writeUtf8: writes the same bytes as TextEncoder, also for lone surrogates', () => {
+test('writeUtf8: matches TextEncoder, including for lone surrogates', () => {
   fc.assert(
     fc.property(anyText, (text) => {
       expect(encode(text)).toEqual(new TextEncoder().encode(text))
@@ -19,7 +19,7 @@ test('writeUtf8: writes the same bytes as TextEncoder, also for lone surrogates'
   )
 })
 
-test('readUtf8: reads or refuses any bytes as a strict TextDecoder does', () => {
+test('readUtf8: accepts and rejects the same input as a strict TextDecoder', () => {
   const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
   const sequence = anyText.map((text) => new TextEncoder().encode(text))
   const bent = fc.tuple(sequence, fc.nat(), fc.nat({ max: 255 })).map(([bytes, at, value]) => {

@@ -1,15 +1,15 @@
 /**
- * UTF-8 without TextEncoder, which a pure core may not rely on. Both directions accept any input.
- * Decoding is strict (RFC 3629 §3: no overlong forms, no surrogates, nothing above U+10FFFF), so
- * that each text has one encoding, and nodes agree about keys.
+ * UTF-8 encoding and decoding without TextEncoder, which a sans-I/O core may not depend on. Neither
+ * direction throws. Decoding is strict (RFC 3629 §3: no overlong forms, no surrogates, nothing
+ * above U+10FFFF), so each string has exactly one encoding and nodes agree on keys.
  */
 
 const REPLACEMENT = 0xfffd
 
-/** The smallest code point for each sequence length. Below it, the form is overlong. */
+/** The smallest code point for each sequence length. Anything lower is an overlong encoding. */
 const SMALLEST = [0, 0, 0x80, 0x800, 0x10000] as const
 
-/** The length of `text` in bytes. */
+/** Returns the length of `text` in UTF-8 bytes. */
 export function utf8Length(text: string): number {
   let length = 0
   for (let i = 0; i < text.length; i++) {
@@ -24,7 +24,7 @@ export function utf8Length(text: string): number {
   return length
 }
 
-/** Writes `text` into `into` at `offset`, where `utf8Length(text)` bytes must be free. */
+/** Encodes `text` into `target` at `offset`. There must be room for `utf8Length(text)` bytes. */
 export function writeUtf8(text: string, into: Uint8Array, offset: number): void {
   let at = offset
   for (let i = 0; i < text.length; i++) {
@@ -38,7 +38,7 @@ export function writeUtf8(text: string, into: Uint8Array, offset: number): void 
   }
 }
 
-/** The text in `bytes[start, end)`; undefined if the bytes are not UTF-8. */
+/** Decodes `bytes[start, end)`. Returns undefined if the bytes are not valid UTF-8. */
 export function readUtf8(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = ''
   let at = start
@@ -71,14 +71,14 @@ function writeSequence(point: number, length: number, into: Uint8Array, offset: 
   return offset + length
 }
 
-/** The sequence length that a lead byte announces; 0 for other bytes. */
+/** Returns the sequence length that a lead byte indicates, or 0 if it is not a valid lead byte. */
 function sequenceLength(lead: number): number {
   if (lead >= 0xc2 && lead < 0xe0) return 2
   if (lead >= 0xe0 && lead < 0xf0) return 3
   return lead >= 0xf0 && lead < 0xf5 ? 4 : 0
 }
 
-/** The code point; -1 if a continuation byte is invalid. */
+/** Decodes one multi-byte sequence. Returns -1 if a continuation byte is invalid. */
 function readSequence(bytes: Uint8Array, at: number, length: number): number {
   let point = (bytes[at] as number) & (0x7f >> length)
   for (let i = 1; i < length; i++) {

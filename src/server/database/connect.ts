@@ -5,16 +5,16 @@ import { errorCode, toError } from '../../std/errors.ts'
 import { DatabaseError } from './database-health.ts'
 import type { ConnectionValues } from './database-url.ts'
 
-/** The time limit for connecting, and for each statement. */
+/** The connect timeout and the default statement timeout. */
 const TIMEOUT_MS = 5_000
 
 /** `pg` gives this error no code, so only its message identifies it. */
 const NO_TLS = 'The server does not support SSL connections'
 
 /**
- * Opens a connection that meets all demands of the parameters, or rejects. `pg` gets settled values
- * and never the URL, because it gives some parameters other meanings than libpq and drops others.
- * `adopt` gets each client before it dials, and has to close it.
+ * Opens a connection that satisfies every connection parameter, or rejects. `pg` is given resolved
+ * values and never the URL, because it interprets some parameters differently from libpq and drops
+ * others. `onClient` receives each client before it connects and is responsible for closing it.
  */
 export async function connect(
   values: ConnectionValues,
@@ -33,12 +33,15 @@ export async function connect(
     const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS
     if (!lacksTls) throw error
     if (sslmode === 'prefer' || sslmode === 'allow') return dial(false)
-    const remedy = 'give the database TLS: state_url or PGSSLMODE demands it'
+    const remedy = 'enable TLS on the database server: state_url or PGSSLMODE requires it'
     throw new DatabaseError('no-tls', NO_TLS, remedy)
   })
 }
 
-/** Reads the files that the parameters name, and throws if it cannot. False means no TLS. */
+/**
+ * Builds the TLS options, or returns false if TLS is disabled. Throws if a certificate, key or CRL
+ * file cannot be read.
+ */
 export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
   const { sslmode, sslrootcert, sslcertmode } = values
   if (sslmode === 'disable') return false
@@ -54,7 +57,7 @@ export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
     sslmode === 'require' ? sslrootcert !== undefined : sslmode === 'verify-ca'
   return {
     ca: read('sslrootcert'),
-    // Node reads only the first list of a text.
+    // Split the file, because Node.js reads only the first CRL in a string.
     crl: read('sslcrl')?.split(/(?=-----BEGIN X509 CRL)/),
     ...(sslcertmode !== 'disable' && { cert: read('sslcert'), key: read('sslkey') }),
     passphrase: values.sslpassword,
@@ -89,9 +92,9 @@ function configOf(values: ConnectionValues, ssl: ConnectionOptions | false): Cli
 }
 
 /**
- * Connects, and enforces `channel_binding=require` and `require_auth`. `pg` answers whatever the
- * server asks for. These listeners run before its own, and close the socket before it can send a
- * password in a way that is not permitted.
+ * Connects while enforcing `channel_binding=require` and `require_auth`. On its own, `pg` uses
+ * whichever authentication method the server requests. These listeners run before those of `pg` and
+ * close the socket before it can send a password with a forbidden method.
  */
 async function logIn(client: Client, values: ConnectionValues): Promise<void> {
   const { connection } = client
@@ -118,7 +121,8 @@ async function logIn(client: Client, values: ConnectionValues): Promise<void> {
     const isEncrypted = connection.stream instanceof TLSSocket
     asked('scram-sha-256', isEncrypted && mechanisms.includes('SCRAM-SHA-256-PLUS'))
   })
-  // `pg` checks the server's proof in this message, and fails the connection if it is wrong.
+  // `pg` verifies the server's SCRAM signature in this message and fails the connection on a
+  // mismatch.
   connection.on('authenticationSASLFinal', () => void (state = 'done'))
   connection.on('authenticationOk', () => {
     if (state === 'unasked') asked('none')
@@ -142,7 +146,9 @@ interface SessionRow {
   readonly is_read_only: boolean
 }
 
-/** Enforces `target_session_attrs`, and that the session has the schema that the URL names. */
+/**
+ * Enforces `target_session_attrs` and verifies that the session uses the schema given in the URL.
+ */
 async function checkSession(client: Client, values: ConnectionValues): Promise<void> {
   const { target_session_attrs: target, options = '', schema } = values
   const paths = options.matchAll(/(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)/gi)
@@ -155,8 +161,8 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   const plain = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
   if (path !== undefined && plain(path) !== plain(session.path)) {
     const remedy =
-      'remove search_path from options to keep the tables in use so far; behind a pooler, ' +
-      'choose a schema with ALTER ROLE … SET search_path'
+      'remove search_path from options to keep using the existing tables; behind a ' +
+        'connection pooler, select a schema with ALTER ROLE … SET search_path'
     throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
   }
   if (schema !== undefined && schema !== session.schema) {

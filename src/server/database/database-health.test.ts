@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { DatabaseHealth } from './database-health.ts'
 
-/** One attempt a second: `x` fails. */
+/** Each character is one attempt per second, and `x` is a failure. */
 test.each([
-  ['a blip raises no problem', '.xxx.......xx...', '                '],
-  ['an outage raises one, until it is over', '.xxxxxxx......', '      !!!!!!  '],
-  ['a database that comes and goes keeps it', 'xxxxxx..x...x.....', '     !!!!!!!!!!!! '],
+  ['a brief failure raises no problem', '.xxx.......xx...', '                '],
+  ['an outage raises a problem until it ends', '.xxxxxxx......', '      !!!!!!  '],
+  ['flapping keeps the problem active', 'xxxxxx..x...x.....', '     !!!!!!!!!!!! '],
 ])('DatabaseHealth: %s', (_, attempts, expected) => {
   const health = new DatabaseHealth()
   const seen = Array.from(attempts, (attempt, second) => {

@@ -1,10 +1,13 @@
 import { CodedError, describeError, errorCode } from '../../std/errors.ts'
 import type { Fault } from '../problems/problem-list.ts'
 
-/** How long the database must fail before it is a problem, and work before it is none. */
+/**
+ * How long the database must keep failing before a problem is raised, and keep working before it
+ * clears.
+ */
 const STEADY_MS = 5_000
 
-/** A reason not to use the database that Piko itself has found. */
+/** An error raised by Piko's own database checks rather than by PostgreSQL or the driver. */
 export class DatabaseError extends CodedError {
   readonly remedy: string | undefined
 
@@ -14,20 +17,20 @@ export class DatabaseError extends CodedError {
   }
 }
 
-const POOLED_DUMP = 'if a dump or a restore has gone through a pooler, restart the pooler'
+const POOLED_DUMP = 'if a dump or restore ran through a connection pooler, restart the pooler'
 
-/** By PostgreSQL's code or class of codes, or by the code of a TLS error. */
+/** Suggested fixes, matched by SQLSTATE code or class, or by TLS error code. */
 const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/^25006$/, 'point state_url at the primary, or turn default_transaction_read_only off'],
   [/^42501$/, 'grant the user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or CREATE'],
-  [/^53100$/, "make room on the database's disk"],
+  [/^53100$/, 'free up disk space on the database server'],
   [/^53300$/, 'raise max_connections, or close other connections to the database'],
   [/^28...$/, "correct the user and password in state_url, or the server's pg_hba.conf"],
   [/^3D000$/, 'create the database, or correct its name in state_url'],
-  [/^3F000$/, `create the schema of search_path and grant USAGE and CREATE on it; ${POOLED_DUMP}`],
-  [/^4[02]P01$/, `wait for the restore that changes the tables; ${POOLED_DUMP}`],
+  [/^3F000$/, `create the schema named in search_path and grant USAGE and CREATE on it; ${POOLED_DUMP}`],
+  [/^4[02]P01$/, `wait for the running restore to finish; ${POOLED_DUMP}`],
   [/^08P01$/, 'remove the parameter that the pooler does not support from state_url'],
-  [/^55P03$/, 'wait for the session that locks the piko_* tables, or end it'],
+  [/^55P03$/, 'wait for the session that holds a lock on the piko_* tables, or terminate it'],
   [/^XX00.$/, 'repair the database, or restore a backup'],
   [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
 ]
@@ -35,17 +38,18 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
 export function remedyFor(error: unknown): string {
   if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
   const known = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
-  return known?.[1] ?? 'check that the database runs, and that the node reaches it by state_url'
+  return known?.[1] ?? 'check that the database is running and reachable from the node at state_url'
 }
 
 export function faultOf(error: unknown, place: string): Fault {
-  const text = `the database ${place} takes no writes: ${describeError(error)}`
+  const text = `the database ${place} is not writable: ${describeError(error)}`
   return { code: 'database-unwritable', text, remedy: remedyFor(error) }
 }
 
 /**
- * Turns the outcomes of a node's attempts into the problem `database-unwritable`. A restart of the
- * database raises none, and one that fails again and again does not clear it in between.
+ * Derives the `database-unwritable` problem from the results of database operations, with
+ * hysteresis: a quick database restart does not raise the problem, and a flapping database does not
+ * clear it.
  *
  *     attempts   ✓ ✓ ✗ ✗ ✓ ✓ ✓ ✓ ✓ ✓ ✗ ✗ ✗ ✗ ✗ ✗ ✗ ✓ ✗ ✓ ✓ ✓ ✓ ✓ ✓
  *     problem                                  ├─────────────────┤
@@ -66,7 +70,7 @@ export class DatabaseHealth {
     this.fault = undefined
   }
 
-  /** Whether an attempt has failed lately. */
+  /** Whether an operation has failed recently. */
   get isInDoubt(): boolean {
     return this.failing !== undefined
   }

@@ -38,7 +38,7 @@ test.each([
   ],
   [`${BASE}?sslmode=verify-full&ssl=true&dbname=piko`, 'db/piko', { sslmode: 'verify-full' }],
   [`${BASE}?sslmode=require&sslrootcert=system`, 'db/piko', { sslmode: 'verify-full' }],
-])('%s is accepted, and shown as %s', (url, place, values) => {
+])('DatabaseUrl: accepts %s and logs it as %s', (url, place, values) => {
   expect(new DatabaseUrl(url, {})).toMatchObject({ mistakes: [], warnings: [], place, values })
 })
 
@@ -72,13 +72,13 @@ test.each([
   [`${BASE}?search_path=staging`, 'search_path is refused'],
   [`${BASE}?dbname=staging`, 'dbname is refused'],
   [`${BASE}?service=s3cret`, 'service is refused'],
-])('%s is refused without its password', (url, reason) => {
+])('DatabaseUrl: rejects %s without revealing the password', (url, reason) => {
   const { mistakes, warnings } = new DatabaseUrl(url, {})
   expect(mistakes).toEqual([expect.stringContaining(reason)])
   expect([...mistakes, ...warnings].join()).not.toContain('cret')
 })
 
-test('variables fill in what the URL leaves out, and are named in mistakes and warnings', () => {
+test('DatabaseUrl: uses environment variables as defaults and names them in errors and warnings', () => {
   const env = { PGHOST: 'other', PGPORT: '6432', PGSSLMODE: 'require', PGOPTIONS: '', PGDATA: 'x' }
   const { values } = new DatabaseUrl('postgres://db/piko', env)
   expect(values).toEqual({ host: 'db', dbname: 'piko', port: '6432', sslmode: 'require' })

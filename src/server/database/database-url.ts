@@ -8,7 +8,7 @@ import {
 } from './url-parameters.ts'
 
 const USER = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
-/** The host may be empty, because a parameter can name it. */
+/** The host may be empty, because the `host` query parameter can supply it. */
 const HOST = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
 const PLACE = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
 const FORM = new RegExp(String.raw`^${USER}${PLACE}(?:\?(?<query>[^#]*))?$`)
@@ -22,19 +22,19 @@ const SURE_MODES: ReadonlySet<string | undefined> = new Set(['require', 'verify-
 export type ConnectionValues = Partial<Record<ParameterName, string>>
 
 /**
- * A PostgreSQL URL, read as libpq does: the `PG…` variables fill in what it leaves out. Mistakes
+ * Parses a PostgreSQL URL the way libpq does, with `PG…` environment variables as defaults. Errors
  * and warnings never quote a value, because any part of a mistyped URL may be the password.
  */
 export class DatabaseUrl {
-  /** The parameters in force. `sslmode` includes the effect of those that raise it. */
+  /** The effective parameters. `sslmode` reflects other parameters that make it stricter. */
   readonly values: ConnectionValues = {}
-  /** Why the URL cannot be used. */
+  /** Validation errors that make the URL unusable. */
   readonly mistakes: string[] = []
-  /** What has no effect. */
+  /** Warnings about parameters that have no effect. */
   readonly warnings: string[] = []
-  /** Host, port and database, which logs may show. */
+  /** The host, port and database name, which are safe to log. */
   readonly place: string = ''
-  /** The variables that gave a value. */
+  /** Labels for the parameters whose value came from an environment variable. */
   private readonly variables = new Map<ParameterName, string>()
 
   constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
@@ -63,7 +63,7 @@ export class DatabaseUrl {
     for (const [index, pair] of query.split('&').entries()) {
       if (pair === '') continue
       const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
-      // What looks like a name may be the rest of a password with an unencoded ? or &.
+      // An apparent parameter name may be the rest of a password that has an unencoded ? or &.
       const isSecret = query.includes('@') || seen.has('password') || seen.has('sslpassword')
       const isShown = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
       const label = isShown ? `the parameter ${name}` : `parameter number ${index + 1}`
@@ -98,7 +98,10 @@ export class DatabaseUrl {
     else this.mistakes.push(`${label} is none of ${values?.join(', ')}`)
   }
 
-  /** Where libpq lets the later of two parameters win, this takes the safer one. */
+  /**
+   * Resolves the effective TLS mode. Where libpq lets the last of two conflicting parameters win,
+   * this picks the stricter one.
+   */
   private settleTls(): void {
     const { values, mistakes } = this
     if (
@@ -120,11 +123,14 @@ export class DatabaseUrl {
     if (values.sslcrl !== undefined && values.sslrootcert === undefined) {
       mistakes.push(`${this.labelOf('sslcrl')} needs a file as sslrootcert`)
     }
-    // libpq never uses TLS on a Unix socket, whatever the mode.
+    // libpq never uses TLS on a Unix socket, regardless of `sslmode`.
     if (values.host?.startsWith('/') === true) values.sslmode = 'disable'
   }
 
-  /** `named` is the database of the URL's path or of the environment. */
+  /**
+   * Validates the host, port and database. `pathDatabase` is the name from the URL path or
+   * PGDATABASE.
+   */
   private checkPlace(named: string | undefined): void {
     const { values, mistakes } = this
     if (values.host?.includes(',') === true) {
@@ -134,7 +140,8 @@ export class DatabaseUrl {
     if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
       mistakes.push(`${this.labelOf('port')} is not one number from 1 to 65535`)
     }
-    // To honour it would move a cluster that 0.3.0 has set up to other tables.
+    // 0.3.0 ignored `dbname`, so honouring it now would switch an existing cluster to different
+    // tables.
     if (dbname !== undefined && dbname !== (named || values.user)) {
       mistakes.push(
         'the parameter dbname is refused: it has never had an effect. Remove it to keep your ' +

@@ -10,9 +10,9 @@ import { claimTables, markOf } from './table-owner.ts'
 import { NO_OWNER, mendTables } from './table-schema.ts'
 
 /**
- * PostgreSQL's codes for a deadlock and for a serialization failure, which occurs if the database's
- * default isolation is stricter than read committed. The statement was rolled back, so it is safe
- * to run it again.
+ * The SQLSTATE codes for a deadlock and a serialization failure. The latter occurs if the default
+ * isolation level is stricter than read committed. In both cases the statement was rolled back and
+ * is safe to retry.
  */
 const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
 const TRIES_MAX = 50
@@ -20,9 +20,10 @@ const TRIES_MAX = 50
 const DISK_FULL = '53100'
 
 /**
- * Needs what writes need, and changes nothing. The statements without rows check the user's rights,
- * and the update of the head is a real commit. As that needs no new page, a series that exceeds
- * `work_mem` asks the disk for 70 kB in a temporary file. For the order, see `LOCKS_IN_ORDER`.
+ * A health check that exercises everything a write needs without changing any data. The statements
+ * that match no rows check the user's privileges, and the `piko_head` update forces a real commit.
+ * That commit needs no new page, so a series larger than `work_mem` spills 70 kB to a temporary
+ * file to test for free disk space. See `LOCKS_IN_ORDER` for the table order.
  */
 const PROBE = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -42,7 +43,10 @@ const PROBE = `
     .join('')}
   UPDATE piko_head SET revision = revision;`
 
-/** Writes a row of 64 kB and takes it back. A quota on the tables spares temporary files. */
+/**
+ * Inserts a 64 kB row and rolls it back. Needed because a table quota does not apply to temporary
+ * files.
+ */
 const PROBE_FOR_ROOM = `
   DO $$ BEGIN
     INSERT INTO piko_records SELECT '', '', -1, NULL, string_agg(md5(random()::text), '')
@@ -52,21 +56,21 @@ const PROBE_FOR_ROOM = `
   END $$`
 
 interface DatabaseOptions {
-  /** `cluster.secret`, and then `cluster.previous_secrets`. */
+  /** `cluster.secret`, followed by `cluster.previous_secrets`. */
   readonly secrets?: readonly [SecretText, ...SecretText[]]
   readonly logger?: Logger
 }
 
 /**
- * The node's one connection to the PostgreSQL of `state_url`. Statements run one at a time, in the
- * order of the calls. The first one connects, and inspects the tables.
+ * The node's single connection to the PostgreSQL database at `state_url`. Statements run one at a
+ * time, in call order. The first statement opens the connection and validates the tables.
  *
- * Any failure closes the connection, and the next statement opens a new one. That is how the node
- * finds a new primary after a failover, and uses a new password from the URL's file. A statement
- * that rejects may still have been committed, for example if its response was lost or came too
- * late.
+ * Any failure closes the connection, and the next statement opens a new one. This is how the node
+ * finds the new primary after a failover and picks up a rotated password from the URL file. A
+ * statement that rejects may still have been committed, for example if its response was lost or
+ * timed out.
  *
- * No statement relies on session state, so a pooler may run each one in a different session.
+ * No statement relies on session state, so a connection pooler may run each in a different session.
  */
 export class Database {
   private readonly url: SecretText
@@ -74,12 +78,12 @@ export class Database {
   private readonly logger: Logger | undefined
   private readonly queue = new SerialQueue()
   private client: Client | undefined
-  /** The error of the last statement; undefined if that statement succeeded. */
+  /** The error from the last statement, or undefined if it succeeded. */
   private failure: Error | undefined
-  /** What the tables lack, and the node cannot mend. Probes do not try again. */
+  /** Schema issues that the node could not repair. Probes do not retry the repair. */
   private lacks: readonly string[] = []
   private loggedLacks = ''
-  /** Whether a write has found no room, and no probe has found some since. */
+  /** Whether a write failed with a disk-full error and no probe has succeeded since. */
   private isFull = false
   private isClosed = false
 
@@ -89,7 +93,7 @@ export class Database {
     this.logger = logger
   }
 
-  /** Host, port and database, for logs. */
+  /** The host, port and database name, for logs. */
   get place(): string {
     return new DatabaseUrl(this.url.reveal()).place
   }
@@ -100,9 +104,8 @@ export class Database {
   }
 
   /**
-   * Works like `query`, but rejects at once if the last statement failed, until a call of `query`
-   * succeeds. This keeps requests and the node's shutdown from waiting for a database that is known
-   * to be down.
+   * Like `query`, but fails fast if the last statement failed, until a `query` call succeeds. This
+   * keeps requests and shutdown from waiting on a database that is known to be down.
    */
   async queryIfUp<Row extends object>(
     text: string,
@@ -116,14 +119,17 @@ export class Database {
   }
 
   /**
-   * Mends the tables, and rejects if they are another cluster's. Call it before reading tables that
-   * may have been replaced.
+   * Repairs the schema, and rejects if the tables belong to another cluster. Call this before
+   * reading tables that may have been replaced.
    */
   async inspect(): Promise<void> {
     return this.queue.run(async () => this.run(async (client) => this.inspectWith(client, [])))
   }
 
-  /** Inspects the tables, and rejects if they take no writes. `queryIfUp` tries on after that. */
+  /**
+   * Validates the tables and rejects if they are not writable. A failed write check does not make
+   * `queryIfUp` fail fast.
+   */
   async probe(): Promise<void> {
     return this.queue.run(async () => {
       await this.run(async (client) => this.inspectWith(client, this.lacks))
@@ -164,7 +170,7 @@ export class Database {
     this.disconnect()
     if (this.isClosed) throw new Error('the node has stopped')
     this.client = client
-    // This covers errors of an idle connection. A statement in flight rejects by itself.
+    // Handles errors on an idle connection. An in-flight statement rejects on its own.
     client.on('error', () => {
       if (this.client === client) this.disconnect()
     })
@@ -175,7 +181,7 @@ export class Database {
     if (!this.lacks.includes(NO_OWNER)) await claimTables(client, this.marks)
     const reason = this.lacks.join('; ')
     if (reason !== '' && reason !== this.loggedLacks) {
-      const remedy = 'start one node as the owner of the tables, on a database that takes writes'
+      const remedy = 'start one node as the owner of the tables, connected to a writable database'
       this.logger?.warn('the tables are not migrated', { database: this.place, reason, remedy })
     }
     this.loggedLacks = reason
@@ -186,7 +192,7 @@ export class Database {
     this.client = undefined
     if (client === undefined) return
     client.end().catch(() => {})
-    // `end` alone would wait for the server, which may never answer.
+    // Destroy the socket too, because `end` waits for the server, which may never respond.
     client.connection.stream.destroy()
   }
 }

@@ -8,14 +8,14 @@ import { describeError } from '../../std/errors.ts'
 import { tlsOf } from './connect.ts'
 import { DatabaseUrl } from './database-url.ts'
 
-/** The settings that say where a node stores its state. */
+/** The settings for where a node persists its state. */
 export const stateFields = {
   stateDir: text({
     ifEmpty: 'harmless',
     help:
-      'Directory of this node for what must outlive it: tenants made at run time, blocked ' +
-      'endpoints, revoked tokens and the counts of usage. Made if missing. Without it or ' +
-      'state_url they last as long as one node of the cluster runs.',
+      'Directory where this node persists its state: tenants created at runtime, blocked ' +
+        'endpoints, revoked tokens and usage counters. Created if missing. Without this or ' +
+        'state_url, the state is lost once all nodes have stopped.',
   }),
   ...orFile(
     'stateUrl',
@@ -25,13 +25,13 @@ export const stateFields = {
       allowed: 'a URL, as in postgres://piko:password@db.internal/piko?sslmode=verify-full',
       check: (url) => (url.isSet ? new DatabaseUrl(url.reveal()).mistakes[0] : undefined),
       help:
-        'A PostgreSQL database that keeps the same for all nodes, which then need no state_dir. ' +
-        'Traffic goes on while it is away.',
+        'URL of a PostgreSQL database that stores the same state for all nodes, which then ' +
+          'need no state_dir. Traffic keeps flowing while the database is down.',
     }),
   ),
 }
 
-/** Yields the reason why the node could neither use nor create `state_dir`, if there is one. */
+/** Yields a validation error if the node can neither use nor create `state_dir`. */
 export function* stateDirMistakes(stateDir: string): Generator<Diagnostic> {
   if (stateDir === '') return
   const wanted = resolve(stateDir)
@@ -42,11 +42,11 @@ export function* stateDirMistakes(stateDir: string): Generator<Diagnostic> {
     if (!statSync(found).isDirectory()) yield refusal('is not a directory')
     else accessSync(found, found === wanted ? constants.X_OK : constants.W_OK)
   } catch {
-    yield refusal('may not be written by this user')
+    yield refusal('is not writable by this user')
   }
 }
 
-/** Yields the parameters of `state_url` and the `PG…` variables that have no effect. */
+/** Yields warnings for `state_url` parameters and `PG…` variables that have no effect. */
 export function* stateUrlWarnings(url: SecretText): Generator<Diagnostic> {
   if (!url.isSet) return
   for (const warning of new DatabaseUrl(url.reveal()).warnings) {
@@ -54,7 +54,7 @@ export function* stateUrlWarnings(url: SecretText): Generator<Diagnostic> {
   }
 }
 
-/** Yields the reason why the node could not read a file that `state_url` names, if there is one. */
+/** Yields a validation error if a file referenced by `state_url` cannot be read. */
 export function* stateUrlFileMistakes(url: SecretText): Generator<Diagnostic> {
   try {
     if (url.isSet) tlsOf(new DatabaseUrl(url.reveal()).values)

@@ -6,19 +6,21 @@ import { DatabaseError } from './database-health.ts'
 
 const READ_ONLY = '25006'
 
-/** Returns the text by which `piko_cluster` names a secret. It does not give the secret away. */
+/** Returns the fingerprint that identifies a secret in `piko_cluster` without revealing it. */
 export function markOf(secret: SecretText | undefined): string {
   if (secret?.isSet !== true) return 'no-secret'
   return createHmac('sha256', secret.reveal()).update('piko tables').digest('hex').slice(0, 32)
 }
 
 /**
- * Rejects unless the tables belong to this node's cluster. A cluster is the nodes that share a
- * secret, so `piko_cluster` holds a mark of each secret that it has had. That needs no memory in
- * the nodes, and moves with a dump. The first node claims tables without a mark.
+ * Rejects unless the tables belong to this node's cluster. A cluster is the set of nodes that share
+ * a secret, so `piko_cluster` stores a fingerprint of every secret that the cluster has used
+ * (column `mark`). This needs no state on the nodes and survives a dump and restore. The first node
+ * to connect claims tables that have no fingerprint.
  *
- * `marks` begins with that of `cluster.secret`, and has those of `previous_secrets` after it. A
- * node that is admitted by a previous secret adds the new one, so the tables follow a rotation.
+ * `fingerprints` starts with that of `cluster.secret`, followed by those of `previous_secrets`. A
+ * node that matches on a previous secret adds the current one, so ownership follows a secret
+ * rotation.
  */
 export async function claimTables(client: ClientBase, marks: readonly string[]): Promise<void> {
   const [own = ''] = marks
@@ -28,14 +30,15 @@ export async function claimTables(client: ClientBase, marks: readonly string[]):
     throw new DatabaseError(
       'other-cluster',
       'its tables belong to a cluster with another cluster.secret',
-      'give this cluster its own database or schema. If the tables are its own, add the earlier ' +
+      'give this cluster its own database or schema. If it owns the tables, add the previous ' +
         'secret to cluster.previous_secrets, or take them over with: ' +
         `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${own}')`,
     )
   }
   if ((await read()).some(({ mark }) => mark === own)) return
-  // The lock makes one of two clusters the first. Statements that are sent together take no
-  // parameters; a mark has only letters, digits and dashes.
+  // The lock ensures that only one of two racing clusters wins. A multi-statement query cannot take
+  // parameters, but interpolation is safe because a fingerprint has only letters, digits and
+  // dashes.
   const claim = `
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     LOCK piko_cluster IN EXCLUSIVE MODE;

@@ -4,18 +4,22 @@ import { DatabaseError } from './database-health.ts'
 import { TRIGGERS, counterOf } from './table-triggers.ts'
 
 /**
- * The number in `piko_format`. A release refuses tables with a higher one, so raise it only for a
- * change that earlier releases cannot run on. An addition is a new invariant below.
+ * The schema version stored in `piko_format`. A release refuses tables with a higher version, so
+ * increase it only for changes that break earlier releases. For an additive change, add an
+ * invariant below instead.
  */
 const FORMAT = 1
 
-/** The key of the advisory lock: "piko" in ASCII. */
+/** The advisory lock key: "piko" in ASCII. */
 const LOCK = 0x70_69_6b_6f
 
 const FIRST_TABLES = `'piko_format', 'piko_head', 'piko_records', 'piko_usage'`
 const ALL_TABLES = `${FIRST_TABLES}, 'piko_cluster'`
 
-/** The first schema of the search path that has one of the tables, or else the first one. */
+/**
+ * SQL for the OID of the first schema on the search path that contains Piko's tables, or of the
+ * first schema if none does.
+ */
 const HOME = `(
   SELECT space.oid FROM unnest(current_schemas(false)) WITH ORDINALITY path (name, place)
   JOIN pg_namespace space ON nspname = name
@@ -23,12 +27,12 @@ const HOME = `(
     SELECT FROM pg_class WHERE relnamespace = space.oid AND relname IN (${FIRST_TABLES})
   ), place LIMIT 1)`
 
-/** The condition that all of these tables or indexes exist. */
+/** Returns a SQL condition that is true if all the named tables or indexes exist. */
 const exist = (names: string): string => `(
   SELECT count(*) = cardinality(ARRAY[${names}]) FROM pg_class
   WHERE relnamespace = ${HOME} AND relname IN (${names}))`
 
-/** The grants to everybody, and to the roles of Supabase's API, which get them by default. */
+/** Selects grants to PUBLIC and to Supabase's API roles, which receive them by default. */
 const OPEN_GRANTS = `
   SELECT DISTINCT relname, coalesce(quote_ident(rolname), 'PUBLIC') AS grantee
   FROM pg_class CROSS JOIN aclexplode(relacl) LEFT JOIN pg_roles role ON role.oid = grantee
@@ -36,19 +40,20 @@ const OPEN_GRANTS = `
     AND (grantee = 0 OR rolname IN ('anon', 'authenticated', 'service_role'))`
 
 /**
- * The first part of the WITH of a statement that uses several tables. A restore that drops the
- * tables locks the records, then the head, then the format. A node with another order could
- * deadlock with it, and PostgreSQL may end the restore. Naming a table locks it; nothing is read.
+ * The first CTE of any statement that uses several tables, to fix the lock order. A restore that
+ * drops the tables locks `piko_records`, then `piko_head`, then `piko_format`. A node that locked
+ * them in another order could deadlock with the restore, and PostgreSQL might abort the restore.
+ * Referencing a table is enough to lock it, and no rows are read.
  */
 export const LOCKS_IN_ORDER = 'locks AS (SELECT FROM piko_records, piko_head)'
 
 const TOP_REVISION = '(SELECT coalesce(max(revision), 0) FROM piko_records)'
 
-/** The condition that there is one head, and that no row has a later revision. */
+/** A SQL condition: `piko_head` has exactly one row, and no record has a higher revision. */
 export const HEAD_IS_SOUND = `(
   SELECT count(*) = 1 AND min(revision) >= ${TOP_REVISION} FROM piko_head)`
 
-/** Creates what is missing of the tables as 0.3.0 makes them. Their keys follow below. */
+/** Creates any missing tables with the 0.3.0 schema. The invariants below add their keys. */
 const CREATE = `
   CREATE TABLE IF NOT EXISTS piko_format (format integer NOT NULL);
   CREATE TABLE IF NOT EXISTS piko_head (revision bigint NOT NULL, since_ms bigint);
@@ -72,7 +77,7 @@ const CREATE = `
     bucket text NOT NULL
   );`
 
-/** Deletes all rows of a table but the first of each id. */
+/** Returns SQL that keeps only the first row for each ID, by the given order. */
 const deduplicate = (table: string, order: string): string => `
   DELETE FROM ${table} WHERE ctid IN (
     SELECT ctid FROM (
@@ -80,25 +85,25 @@ const deduplicate = (table: string, order: string): string => `
     ) ranked WHERE place > 1);`
 
 interface Invariant {
-  /** What an operator is told if the node cannot establish it. */
+  /** The issue reported to the operator if the node cannot establish the invariant. */
   readonly lack: string
-  /** An SQL condition. */
+  /** A SQL condition that is true if the invariant holds. */
   readonly holds: string
-  /** PL/pgSQL that makes it hold. Nodes of 0.3.0 must be able to run on the result. */
+  /** PL/pgSQL that establishes the invariant. The result must stay compatible with 0.3.0 nodes. */
   readonly mend: string
 }
 
-export const NO_OWNER = 'they do not say which cluster they belong to'
+export const NO_OWNER = 'the tables do not record which cluster owns them'
 
-/** What holds of the tables, in the order in which a node establishes it. */
+/** The schema invariants, in the order in which a node establishes them. */
 const INVARIANTS: readonly Invariant[] = [
   {
-    lack: 'piko_format has not exactly one row',
+    lack: 'piko_format does not have exactly one row',
     holds: '(SELECT count(*) = 1 FROM piko_format)',
     mend: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${FORMAT});`,
   },
   {
-    lack: 'the records lack their unique ids and revisions',
+    lack: 'piko_records is missing its unique constraints on id and revision',
     holds: exist(`'piko_records_pkey', 'piko_records_revision_key'`),
     mend: `
       LOCK piko_head, piko_records;
@@ -117,7 +122,7 @@ const INVARIANTS: readonly Invariant[] = [
       END IF;`,
   },
   {
-    lack: 'the usage lacks its unique ids',
+    lack: 'piko_usage is missing its primary key',
     holds: exist(`'piko_usage_pkey'`),
     mend: `
       LOCK piko_usage;
@@ -125,7 +130,7 @@ const INVARIANTS: readonly Invariant[] = [
       ALTER TABLE piko_usage ADD PRIMARY KEY (id);`,
   },
   {
-    lack: 'piko_head has not exactly one row, or is behind the records',
+    lack: 'piko_head does not have exactly one row, or is behind piko_records',
     holds: HEAD_IS_SOUND,
     mend: `
       LOCK piko_head IN EXCLUSIVE MODE;
@@ -135,7 +140,7 @@ const INVARIANTS: readonly Invariant[] = [
       INSERT INTO piko_head VALUES (item.revision, item.since_ms);`,
   },
   {
-    lack: 'they would take a second head',
+    lack: 'the single-row indexes on piko_head and piko_format are missing',
     holds: exist(`'piko_head_one_row', 'piko_format_one_row'`),
     mend: `
       CREATE UNIQUE INDEX IF NOT EXISTS piko_head_one_row ON piko_head ((true));
@@ -144,7 +149,8 @@ const INVARIANTS: readonly Invariant[] = [
   {
     lack: NO_OWNER,
     holds: exist(`'piko_cluster', 'piko_cluster_pkey'`),
-    // Whoever may use the head may use the new table, so nodes with a restricted user go on.
+    // Copy the grants from `piko_head` to the new table, so that nodes with a restricted user keep
+    // working.
     mend: `
       CREATE TABLE IF NOT EXISTS piko_cluster (mark text NOT NULL);
       ALTER TABLE piko_cluster ADD PRIMARY KEY (mark);
@@ -156,7 +162,7 @@ const INVARIANTS: readonly Invariant[] = [
       END LOOP;`,
   },
   {
-    lack: 'they cannot take a dump while nodes run',
+    lack: 'the triggers for restoring a dump while nodes are running are missing',
     holds: `(
       SELECT count(*) = ${TRIGGERS.count} FROM pg_trigger JOIN pg_class held ON held.oid = tgrelid
       WHERE relnamespace = ${HOME} AND relname IN (${ALL_TABLES})
@@ -164,7 +170,7 @@ const INVARIANTS: readonly Invariant[] = [
     mend: TRIGGERS.create,
   },
   {
-    lack: "PUBLIC or a role of Supabase's API has rights on them",
+    lack: 'PUBLIC or a Supabase API role has privileges on the tables',
     holds: `NOT EXISTS (${OPEN_GRANTS})`,
     mend: `
       FOR item IN ${OPEN_GRANTS} LOOP
@@ -174,8 +180,9 @@ const INVARIANTS: readonly Invariant[] = [
 ]
 
 /**
- * One message and one transaction, so a crash leaves nothing half done, and a node that freezes
- * holds no lock. If several nodes start together, the others wait and then find nothing to do.
+ * The migration runs as one message and one transaction, so a crash leaves nothing half done and a
+ * frozen node holds no locks. If several nodes start together, the others wait for the advisory
+ * lock and then find nothing to do.
  */
 const MEND = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -206,16 +213,19 @@ interface SurveyRow {
 }
 
 const UNDEFINED_TABLE = '42P01'
-/** A read-only transaction, and a full disk. Nodes can still read such a database. */
+/**
+ * The SQLSTATE codes for a read-only transaction and a full disk. Nodes can still read in both
+ * cases.
+ */
 const UNWRITABLE: ReadonlySet<string | undefined> = new Set(['25006', '53100'])
 
 /**
- * Creates, migrates or repairs the tables, and resolves with what they still lack because the user
- * may not change them. It tries nothing if they lack just what is `known` from the last call.
- * Rejects if they have a newer format.
+ * Creates, migrates or repairs the tables. Resolves with the issues that remain because the
+ * database user may not alter the tables. Skips the migration if the issues equal `knownIssues`
+ * from the previous call. Rejects if the tables have a newer format.
  *
- * It goes by what it finds and not by a number, because a restore can bring back the tables of an
- * earlier release at any time, or be half done.
+ * The migration inspects the actual schema rather than a version number, because a restore can
+ * bring back an earlier release's tables at any time, or be incomplete.
  */
 export async function mendTables(
   client: ClientBase,
@@ -233,7 +243,7 @@ export async function mendTables(
   return left
 }
 
-/** Returns what the tables lack, or undefined if one of them is missing. */
+/** Returns the violated invariants, or undefined if a table is missing. */
 async function survey(client: ClientBase): Promise<readonly string[] | undefined> {
   const found = await client.query<SurveyRow>(SURVEY).catch((error: unknown) => {
     if (errorCode(error) !== UNDEFINED_TABLE) throw error
@@ -242,7 +252,7 @@ async function survey(client: ClientBase): Promise<readonly string[] | undefined
   if (row === undefined || !row.is_there) return undefined
   if ((row.format ?? 0) > FORMAT) {
     const text = `the tables have format ${row.format}, and this release reads format ${FORMAT}`
-    throw new DatabaseError('newer-format', text, 'run the release that wrote them')
+    throw new DatabaseError('newer-format', text, 'upgrade to the release that created the tables')
   }
   return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ lack }) => lack)
 }

@@ -1,13 +1,20 @@
-/** Every dump of `pg_dump` begins by emptying the search path, with which no node can work. */
+/**
+ * Detects a restore: every `pg_dump` script starts by clearing the search path, which a node never
+ * does.
+ */
 const IN_RESTORE = `current_setting('search_path') = ''`
 
-/** Returns SQL for the counter of a record's text. A cast to `json` would fail on a NUL in it. */
+/**
+ * Returns SQL that extracts the version counter from a serialized record. A cast to `json` would
+ * fail if the record contains a NUL.
+ */
 export const counterOf = (record: string): string =>
   `coalesce(substring(${record} FROM ',"counter":([0-9]+)')::numeric, 0)`
 
 /**
- * `piko.dump` is a variable of the restoring session. A dump has `piko_cluster` before the other
- * tables, so its marks tell whose rows follow. A dump of 0.3.0 has no marks.
+ * The trigger function. `piko.dump` is a session variable that tracks whose dump is being restored.
+ * A dump contains `piko_cluster` before the other tables, so its fingerprints identify the cluster
+ * that the following rows belong to. A 0.3.0 dump has no fingerprints.
  */
 const FUNCTION = `
   CREATE OR REPLACE FUNCTION piko_merge() RETURNS trigger
@@ -72,14 +79,14 @@ const LIST: readonly (readonly [name: string, event: string, table: string, when
 ]
 
 /**
- * The triggers that keep the tables sound when something other than a node writes to them. They
- * never fire for a node's statements.
+ * Triggers that keep the tables consistent when something other than a node writes to them. They
+ * never fire for a node's own statements.
  *
- * Running nodes create missing tables at once, so a restore finds them there. One duplicate key
- * would then fail the COPY of a whole table, and a row with an old revision would never be read.
- * So the triggers merge a dump as nodes merge records: the newer version wins, and gets the next
- * revision. A row that is edited by hand gets one too, so that nodes notice damage while they
- * still hold the record.
+ * Running nodes recreate missing tables immediately, so a restore finds the tables already there. A
+ * single duplicate key would then fail the COPY of a whole table, and a row with an old revision
+ * would never be read. The triggers therefore merge a dump the way nodes merge records: the newer
+ * version wins and gets the next revision. A manually edited row gets a new revision too, so that
+ * nodes notice corruption while they still hold the record.
  */
 export const TRIGGERS = {
   count: LIST.length,

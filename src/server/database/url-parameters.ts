@@ -1,10 +1,15 @@
-/** What Piko does with a parameter of `state_url`. `refused` and `ignored` say why. */
+/**
+ * How Piko handles a `state_url` parameter. `refused` and `ignored` hold the reason shown to the
+ * user.
+ */
 export interface Parameter {
-  /** The environment variable that gives the value if the URL does not. */
+  /** The environment variable that supplies the value if the URL does not. */
   readonly variable?: string
-  /** The only values that Piko honours. Others are refused, or ignored if `ignored` is set. */
+  /** The supported values. Other values are rejected, or ignored if `ignored` is set. */
   readonly values?: readonly string[]
-  /** Like `values`, for a parameter with many. */
+  /**
+   * A pattern for the supported values, used instead of `values` when there are too many to list.
+   */
   readonly form?: RegExp
   readonly refused?: string
   readonly ignored?: string
@@ -13,12 +18,12 @@ export interface Parameter {
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
 const NO_KERBEROS = 'Piko has no Kerberos'
 const NO_METHOD = 'Piko logs in with a password or a certificate'
-const MILLISECONDS = { form: /^\d+$/, ignored: 'it is no number of milliseconds' }
-const POLLS = 'Piko polls, and gives up after 5 s'
+const MILLISECONDS = { form: /^\d+$/, ignored: 'the value is not a number of milliseconds' }
+const POLLS = 'Piko polls the database with a fixed 5 s timeout'
 
 /**
- * All parameters of libpq, and a few of other drivers. One that concerns security or the place of
- * the tables is honoured or refused, and never ignored.
+ * All libpq parameters, plus a few from other drivers. A parameter that affects security or the
+ * location of the tables is either honoured or rejected, never ignored.
  * https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS
  */
 export const PARAMETERS = {
@@ -56,14 +61,14 @@ export const PARAMETERS = {
   gssdelegation: { variable: 'PGGSSDELEGATION', values: ['0'] },
   min_protocol_version: { variable: 'PGMINPROTOCOLVERSION', values: ['3.0'] },
 
-  // Of `pg`.
+  // Parameters of the `pg` driver.
   query_timeout: MILLISECONDS,
   statement_timeout: MILLISECONDS,
   lock_timeout: MILLISECONDS,
   idle_in_transaction_session_timeout: MILLISECONDS,
   uselibpqcompat: { values: ['true'] },
 
-  // Of Prisma.
+  // Prisma's parameter.
   schema: {
     values: ['public'],
     refused:
@@ -94,7 +99,7 @@ export const PARAMETERS = {
   keepalives_count: { ignored: POLLS },
   tcp_user_timeout: { ignored: POLLS },
   client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko uses UTF8' },
-  sslcompression: { variable: 'PGSSLCOMPRESSION', values: ['0'], ignored: 'TLS is not compressed' },
+  sslcompression: { variable: 'PGSSLCOMPRESSION', values: ['0'], ignored: 'Piko does not use TLS compression' },
   load_balance_hosts: {
     variable: 'PGLOADBALANCEHOSTS',
     values: ['disable'],
@@ -103,13 +108,13 @@ export const PARAMETERS = {
   max_protocol_version: {
     variable: 'PGMAXPROTOCOLVERSION',
     values: ['3.0'],
-    ignored: 'Piko speaks version 3.0',
+    ignored: 'Piko uses protocol version 3.0',
   },
-  servicefile: { variable: 'PGSERVICEFILE', ignored: 'Piko reads no services' },
-  sysconfdir: { variable: 'PGSYSCONFDIR', ignored: 'Piko reads no services' },
+  servicefile: { variable: 'PGSERVICEFILE', ignored: 'Piko does not read connection service files' },
+  sysconfdir: { variable: 'PGSYSCONFDIR', ignored: 'Piko does not read connection service files' },
   datestyle: { variable: 'PGDATESTYLE', ignored: 'Piko stores times as numbers' },
   timezone: { variable: 'PGTZ', ignored: 'Piko stores times as numbers' },
-  geqo: { variable: 'PGGEQO', ignored: "Piko's statements are simple" },
+  geqo: { variable: 'PGGEQO', ignored: "Piko's queries are too simple to need it" },
 } as const satisfies Readonly<Record<string, Parameter>>
 
 export type ParameterName = keyof typeof PARAMETERS
@@ -118,13 +123,13 @@ export function isParameterName(name: string): name is ParameterName {
   return Object.hasOwn(PARAMETERS, name)
 }
 
-/** These match names of other drivers, and misspelled ones. */
+/** Patterns that catch sensitive parameters of other drivers, and misspelled ones. */
 const SECURITY = /ssl|tls|cert|crypt|auth|gss|krb|channel|pass|user|role/i
 const PLACE = /session|schema|path|option|host|port$|sock(et)?$|^db|database/i
 
-/** Returns what Piko does with a parameter that is not in the table. */
+/** Returns the rule for a parameter that is not in PARAMETERS. */
 export function unknownParameter(name: string): Parameter {
   return SECURITY.test(name) || PLACE.test(name)
     ? { refused: 'libpq does not know it, and it may concern security or the place of the tables' }
-    : { ignored: 'libpq does not know it' }
+    : { ignored: 'it is not a libpq parameter' }
 }

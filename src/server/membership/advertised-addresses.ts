@@ -15,26 +15,29 @@ interface AdvertisingOptions {
   }
   readonly network: HostNetwork
   readonly timers: Pick<Timers, 'nowMs' | 'wait'>
-  /** Called once if the advertised name does not resolve at the first attempt. */
+  /** Called once if the advertised hostname does not resolve on the first attempt. */
   readonly waiting: (name: string, reason: string) => void
 }
 
 const SETTING = 'cluster.gossip.advertise_addr'
 const LOOPBACK = '127.0.0.1'
 
-/** How long to wait for the join names to resolve. After that the interfaces decide the address. */
+/**
+ * The DNS timeout for the join hostnames. After that, the address is chosen from the local
+ * interfaces.
+ */
 const LOOKUP_MS = 2_000
 const RETRY_MS = 1_000
 
-/** Bounds the route look-ups, since a join name can have many addresses. */
+/** Limits the number of route lookups, since a join hostname can resolve to many addresses. */
 const ROUTES_MAX = 16
 
 /** Loopback and link-local addresses, which routers do not forward (RFC 6890 §2.2). */
 const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10']
 
 /**
- * Ranks the addresses of interfaces, best first: private IPv4 (RFC 1918), shared IPv4 (RFC 6598),
- * any IPv4, unique local IPv6, any IPv6.
+ * CIDR ranges for ranking interface addresses, best first: private IPv4 (RFC 1918), shared IPv4
+ * (RFC 6598), any IPv4, unique local IPv6, any IPv6.
  */
 const PREFERRED = [
   ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
@@ -45,19 +48,19 @@ const PREFERRED = [
 ]
 
 /**
- * Chooses the addresses at which other nodes reach the ports of this one. Each port gets the first
- * of these that exists:
+ * Chooses the addresses that this node advertises for its ports. Each port uses the first of these
+ * that is available:
  *
- *     1. its `advertise_addr`; for gossip, which carries no names, a name is resolved once
- *     2. the address that it is bound to, unless it listens on all addresses
- *     3. the advertised address of gossip, if that belongs to this machine
- *     4. the source address of this machine's route to the nodes to join
- *     5. the best address of an interface
- *     6. loopback; `find` refuses that for gossip if a node to join is on another machine
+ *     1. its `advertise_addr` (for gossip, which carries only IPs, a hostname is resolved once)
+ *     2. its bind address, unless that is a wildcard
+ *     3. the advertised gossip address, if it belongs to this machine
+ *     4. the source address of this machine's route to the join addresses
+ *     5. the best-ranked interface address
+ *     6. loopback (`find` rejects this for gossip if a join address is on another machine)
  */
 export class AdvertisedAddresses {
   private readonly gossipHost: string
-  /** Addresses of this machine, best first. */
+  /** This machine's addresses, best first. */
   private readonly hosts: readonly string[]
 
   private constructor(gossipHost: string, hosts: readonly string[]) {
@@ -66,14 +69,15 @@ export class AdvertisedAddresses {
   }
 
   /**
-   * Rejects with a ListenError if the gossip port's name does not resolve, or if nodes on other
-   * machines would be told a loopback address.
+   * Determines the addresses. Rejects with a ListenError if the gossip hostname does not resolve,
+   * or if a loopback address would be advertised to nodes on other machines.
    */
   static async find(options: AdvertisingOptions): Promise<AdvertisedAddresses> {
     const { config, network } = options
     const { bindAddr, advertiseAddr } = config.gossip
     const own = network.interfaces()
-    // A port that is bound to loopback cannot reach other machines, so it cannot mislead them.
+    // A port bound to loopback cannot reach other machines, so it cannot advertise a wrong address
+    // to them.
     const targets = isLoopback(bindAddr.host) ? [] : await joinTargets(options)
     const hosts = bestHosts(await routeSources(targets, network), own)
     const named = [advertiseAddr?.host ?? '', bindAddr.host].find((host) => !isAnyAddress(host))
@@ -100,7 +104,9 @@ function portOf(bound: HostPort, configured: HostPort | undefined): number {
   return configured === undefined || configured.port === 0 ? bound.port : configured.port
 }
 
-/** Returns the IP addresses of the nodes to join, and the names that did not resolve in time. */
+/**
+ * Resolves the join addresses to IPs. Hostnames that do not resolve in time are returned unchanged.
+ */
 async function joinTargets({ config, network, timers }: AdvertisingOptions): Promise<string[]> {
   if (config.join.length === 0) return []
   const late = timers.wait(LOOKUP_MS)
@@ -111,9 +117,9 @@ async function joinTargets({ config, network, timers }: AdvertisingOptions): Pro
   return (await Promise.all(lists)).flat().filter((target) => !isAnyAddress(target))
 }
 
-/** Returns the addresses from which this machine would send to the targets. */
+/** Returns the source addresses that this machine would use to reach the targets. */
 async function routeSources(targets: readonly string[], network: HostNetwork): Promise<string[]> {
-  // IPv4 comes first, because by default nodes of 0.2.0 gossip only over IPv4.
+  // Prefer IPv4, because 0.2.0 nodes gossip only over IPv4 by default.
   const addresses = targets.filter(isIpAddress).toSorted(ipv4First).slice(0, ROUTES_MAX)
   const sources = await Promise.all(addresses.map(async (target) => network.sourceFor(target)))
   return sources.filter((source) => source !== undefined)
@@ -136,20 +142,20 @@ function bestHosts(sources: readonly string[], own: readonly string[]): string[]
 }
 
 /**
- * Chooses among the candidates in `found`. It prefers those of an IP family that the port listens
- * on: first an address of this machine, then any other that is not loopback.
+ * Chooses the best of `candidates`. Prefers an IP family that the port listens on, and within it an
+ * address of this machine, then any non-loopback address.
  */
 function chooseHost(bound: string, found: readonly string[], hosts: readonly string[]): string {
   const usable = found.filter((host) => takesFamilyOf(bound, host)).toSorted(ipv4First)
   const own = hosts.find((host) => usable.includes(host))
-  // A configured address of the other family is accepted, because a NAT may translate it.
+  // Accept a configured address of the other IP family, because NAT may translate it.
   const translated = found === hosts ? undefined : found[0]
   return own ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
 }
 
 /**
- * Resolves the gossip port's name. An advertised name is retried until the join timeout, because
- * the DNS record of a pod or a machine may appear some time after its start.
+ * Resolves the gossip hostname. An advertised hostname is retried until the join timeout, because
+ * the DNS record of a pod or machine may appear some time after it starts.
  */
 async function resolved(name: string, options: AdvertisingOptions): Promise<readonly string[]> {
   const { config, network, timers, waiting } = options
@@ -161,7 +167,7 @@ async function resolved(name: string, options: AdvertisingOptions): Promise<read
     } catch (cause) {
       const reason = describeError(cause)
       if (name === config.gossip.bindAddr.host || timers.nowMs() >= deadlineMs) {
-        const text = `gossip port: ${name} is not resolved (${reason}); use an IP address`
+        const text = `gossip port: cannot resolve ${name} (${reason}); use an IP address`
         throw new ListenError('listen', text)
       }
       if (isFirst) waiting(name, reason)
@@ -174,8 +180,8 @@ async function resolved(name: string, options: AdvertisingOptions): Promise<read
 function unreachable(other: string, named: string | undefined): ListenError {
   const cause =
     named === undefined
-      ? 'this machine has no address but loopback that the port listens on'
+      ? 'the port listens only on loopback addresses of this machine'
       : `${named} is a loopback address`
-  const remedy = `set ${SETTING} to an address that the other nodes reach`
+  const remedy = `set ${SETTING} to an address that the other nodes can reach`
   return new ListenError('listen', `gossip port: ${other} cannot reach it: ${cause}; ${remedy}`)
 }

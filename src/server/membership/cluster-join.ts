@@ -8,16 +8,16 @@ import { OwnAddresses, type GossipPlace } from './own-addresses.ts'
 import { Readiness, type Finding, type StartVerdict } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
-/** The pause before an address is visited again: if something answered there, and if not. */
+/** The delay before retrying an address that responded, and one that did not. */
 const PENDING_PAUSE_MS = 50
 const SILENT_PAUSE_MS = 1_000
-/** When a waiting node first logs what it waits for, and how often after that. */
+/** When a waiting node first logs its progress, and how often it logs after that. */
 const FIRST_LOG_MS = 1_000
 const LOG_INTERVAL_MS = 10_000
-/** How often a waiting node checks whether its id has become free. */
+/** How often a waiting node checks whether its ID has become free. */
 const ID_CHECK_MS = 200
 
-/** None of the nodes to join answered, or another node has the id of this one. */
+/** Thrown if no join address responded, or if another node holds this node's ID. */
 export class JoinError extends CodedError<'join'> {
   override readonly name = 'JoinError'
 }
@@ -26,34 +26,35 @@ interface ClusterJoinOptions {
   readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails'>
   readonly needsRecords: boolean
   readonly place: GossipPlace
-  /** Makes gossip contact these addresses. This node's own are left out. */
+  /** Has gossip contact these addresses, which exclude the local node's own. */
   readonly contact: (addresses: readonly string[], nowMs: number) => void
-  /** Copies the state of the node at an address (`NodeVisits.visit`). */
+  /** Syncs state from the node at an address (see `InitialSync.syncFrom`). */
   readonly visit: (address: string) => Promise<Finding>
-  /** Returns an error message while another living node has the id of this one. */
+  /** Returns an error message while another live node holds this node's ID. */
   readonly idTaken: () => string | undefined
   readonly timers: Timers
   readonly logger: Logger
 }
 
 /**
- * Joins a starting node to its cluster. It resolves the join addresses whenever gossip asks for
- * that, visits them, and reports the results to Readiness, which decides when the node may serve.
+ * Joins a starting node to its cluster. It resolves the join addresses whenever gossip asks, syncs
+ * from them, and reports the results to Readiness, which decides when the node may serve.
  *
  *     idle ──▶ waiting ──▶ done
  *                 └──▶ unsynced ──▶ done
  *
- * A node is *unsynced* if the join timeout ended its wait before it had the cluster's state. It
- * serves with what it has, which may lack revocations, and keeps visiting until it has caught up.
+ * A node is *unsynced* if the join timeout expired before it received the cluster's state. It then
+ * serves with the state it has, which may be missing revocations, and keeps retrying until it has
+ * caught up.
  */
 export class ClusterJoin {
   private readonly options: ClusterJoinOptions
   private readonly own: OwnAddresses
   private readonly readiness: Readiness
-  /** The addresses with a visit in progress, or in the pause after one. */
+  /** The addresses with a sync attempt in progress, or in the retry delay after one. */
   private readonly visiting = new Set<string>()
   private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
-  /** Ends `wait`. It is set only while the outcome is open. */
+  /** Settles the promise returned by `wait`. Set only while that promise is pending. */
   private endWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
   private cancelTimer: (() => void) | undefined
   private nextLogMs = 0
@@ -69,19 +70,19 @@ export class ClusterJoin {
     return this.state === 'unsynced'
   }
 
-  /** Whether the node is unsynced, or is meant to join others and has never met one. */
+  /** Whether the node is unsynced, or is configured to join other nodes and has never seen one. */
   get mayMissNodes(): boolean {
     return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustMeet)
   }
 
-  /** Whether the node is still fetching the state of the cluster. */
+  /** Whether the node is still fetching the cluster's state. */
   get isVisiting(): boolean {
     return this.state === 'waiting' || this.isUnsynced
   }
 
   /**
-   * Resolves when the node may serve. With `abortIfJoinFails`, it rejects with a JoinError at the
-   * join timeout if another node still has this node's id, or if Readiness says `fail`.
+   * Resolves when the node may serve. With `abortIfJoinFails`, rejects with a JoinError at the join
+   * timeout if another node still holds this node's ID or if Readiness returns `fail`.
    */
   async wait(): Promise<void> {
     this.state = 'waiting'
@@ -94,20 +95,20 @@ export class ClusterJoin {
     if (outcome instanceof JoinError) throw outcome
   }
 
-  /** Notes that gossip has reported another node at this address. */
+  /** Records that gossip discovered a peer at this address. */
   met(address: string): void {
     if (this.state === 'done' && this.readiness.hasMet) return
     this.readiness.met(address)
     this.review()
   }
 
-  /** Notes that a datagram to this address came back to this node. */
+  /** Records that a datagram sent to this address looped back to the local node. */
   cameBack(address: string): void {
     this.readiness.visited(address, 'own')
     this.review()
   }
 
-  /** Stops visiting. A `wait` in progress never settles, so that the start does not continue. */
+  /** Stops syncing. A pending `wait` never settles, so startup does not continue. */
   cancel(): void {
     this.state = 'done'
     this.endWait = undefined
@@ -115,8 +116,8 @@ export class ClusterJoin {
   }
 
   /**
-   * Resolves a join address, and contacts the addresses that may lead to other nodes. Gossip keeps
-   * asking for this after the start, which is how a long partition heals.
+   * Resolves a join address and contacts the resulting addresses, except the local node's own.
+   * Gossip keeps calling this after startup, which is how a long partition heals.
    */
   lookUp(joinAddress: string): void {
     const { place, logger } = this.options
@@ -143,7 +144,10 @@ export class ClusterJoin {
     this.review()
   }
 
-  /** Acts on new facts: ends the wait or the unsynced state if it can, and starts visits. */
+  /**
+   * Re-evaluates the join after new information: leaves the waiting or unsynced state if possible,
+   * and starts any sync attempts that are due.
+   */
   private review(): void {
     const { timers, logger } = this.options
     this.checkWait()
@@ -169,13 +173,13 @@ export class ClusterJoin {
     this.options.timers.after(finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS, again)
   }
 
-  /** Ends `wait` if its outcome is known, or else sets the timer for the next check. */
+  /** Settles `wait` if the outcome is known, and otherwise schedules the next check. */
   private checkWait(): void {
     if (this.endWait === undefined) return
     this.cancelTimer?.()
     const { config, idTaken, timers } = this.options
     const nowMs = timers.nowMs()
-    // Waiting for the id is not logged here, because IdConflicts already does that.
+    // An ID conflict is not logged here, because IdConflicts already logs it.
     const conflict = idTaken()
     if (conflict !== undefined) {
       const givesUp = config.abortIfJoinFails && nowMs >= this.readiness.deadlineMs
@@ -201,7 +205,7 @@ export class ClusterJoin {
       })
       this.nextLogMs = nowMs + LOG_INTERVAL_MS
     }
-    // Timers fire up to a millisecond early.
+    // Add 1 ms, because timers can fire up to a millisecond early.
     this.checkAfter(Math.min(untilMs, this.nextLogMs) - nowMs + 1)
   }
 

@@ -3,26 +3,26 @@ import type { GossipPort } from './gossip-port.ts'
 import type { ClusterStatus, EntryCount } from './cluster-status.ts'
 import type { Membership } from './membership.ts'
 
-/** Registers the metrics of the cluster; their values are read when Prometheus scrapes. */
+/** Registers the cluster metrics. Their values are read at scrape time. */
 export function measureCluster(
   metrics: Metrics,
   parts: { status: ClusterStatus; membership: Membership; gossipPort: GossipPort },
 ): void {
   const { status, membership, gossipPort } = parts
-  metrics.gauge('piko_cluster_nodes', 'Nodes by status, as this node sees them.', () =>
+  metrics.gauge('piko_cluster_nodes', 'Number of nodes by status, as seen by this node.', () =>
     Array.from(status.counts(), ([word, value]) => ({ labels: { status: word }, value })),
   )
-  metrics.gauge('piko_node_info', 'Always 1; the label is the id of the node.', () => [
+  metrics.gauge('piko_node_info', 'Always 1. The node_id label holds the ID of this node.', () => [
     { labels: { node_id: status.nodeId }, value: 1 },
   ])
   metrics.gauge(
     'piko_cluster_endpoints',
-    'Endpoints that have an upstream on any node, as this node sees them.',
+    'Number of endpoints with an upstream on any node, as seen by this node.',
     () => status.endpointCount,
   )
   metrics.gauge(
     'piko_node_uninformed',
-    'Whether the node serves without the records of the cluster: 1, else 0.',
+    'Whether the node is serving without having synced the cluster records (1) or not (0).',
     () => Number(membership.isUnsynced),
   )
   const counts = () => membership.core?.counts
@@ -38,72 +38,72 @@ export function measureCluster(
   )
   metrics.counterOf(
     'piko_gossip_packets_dropped_total',
-    'Gossip datagrams that were not messages of this cluster.',
+    'Gossip datagrams dropped because they were not valid messages from this cluster.',
     () => (counts()?.dropped ?? 0) + gossipPort.foreignPackets,
   )
   metrics.counterOf(
     'piko_gossip_packets_replayed_total',
-    'Sealed gossip datagrams that were received a second time; among those dropped.',
+    'Encrypted gossip datagrams rejected as replays. Also counted as dropped.',
     () => gossipPort.replayedPackets,
   )
   metrics.counterOf(
     'piko_gossip_syncs_total',
-    'Reconciliations over a stream that this node asked for.',
+    'Gossip state syncs over TCP started by this node.',
     () => counts()?.syncs ?? 0,
   )
   measureItems(metrics, membership)
   measureStreams(metrics, membership)
-  metrics.gauge('piko_gossip_entries', 'Entries that this node holds of each node.', () =>
+  metrics.gauge('piko_gossip_entries', 'Number of gossip entries that this node stores for each node.', () =>
     Array.from(status.entryCounts()).flatMap(entrySamples),
   )
 }
 
-/** Counts the entries in gossip messages, both in datagrams and on streams. */
+/** Registers counters for the entries in gossip messages, over both UDP and TCP. */
 function measureItems(metrics: Metrics, membership: Membership): void {
   const sent = () => membership.core?.sent
   const received = () => membership.core?.received
   metrics.counterOf(
     'piko_gossip_digest_entries_inbound_total',
-    'Entries of digests received: one for each node.',
+    'Gossip digest entries received. A digest has one entry per node.',
     () => received()?.digestEntries ?? 0,
   )
   metrics.counterOf(
     'piko_gossip_digest_entries_outbound_total',
-    'Entries of digests sent: one for each node.',
+    'Gossip digest entries sent. A digest has one entry per node.',
     () => sent()?.digestEntries ?? 0,
   )
   metrics.counterOf(
     'piko_gossip_delta_entries_inbound_total',
-    'Changed keys of nodes received.',
+    'Gossip delta entries (changed keys) received.',
     () => received()?.entries ?? 0,
   )
   metrics.counterOf(
     'piko_gossip_delta_entries_outbound_total',
-    'Changed keys of nodes sent.',
+    'Gossip delta entries (changed keys) sent.',
     () => sent()?.entries ?? 0,
   )
 }
 
-/** Counts the connections and bytes of reconciliations over TCP. */
+/** Registers connection and byte counters for gossip syncs over TCP. */
 function measureStreams(metrics: Metrics, { syncs }: Membership): void {
   metrics.counterOf(
     'piko_gossip_connections_inbound_total',
-    'Streams that other nodes opened for a reconciliation.',
+    'Inbound TCP connections for gossip state syncs.',
     () => syncs.connectionsIn,
   )
   metrics.counterOf(
     'piko_gossip_connections_outbound_total',
-    'Streams that this node opened for a reconciliation.',
+    'Outbound TCP connections for gossip state syncs.',
     () => syncs.connectionsOut,
   )
   metrics.counterOf(
     'piko_gossip_stream_bytes_inbound_total',
-    'Bytes of reconciliations over streams received.',
+    'Bytes received in gossip state syncs over TCP.',
     () => syncs.bytesIn,
   )
   metrics.counterOf(
     'piko_gossip_stream_bytes_outbound_total',
-    'Bytes of reconciliations over streams sent.',
+    'Bytes sent in gossip state syncs over TCP.',
     () => syncs.bytesOut,
   )
 }

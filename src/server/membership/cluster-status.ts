@@ -4,7 +4,7 @@ import { ADDRESS_KEY } from '../../gossip/entry.ts'
 import { shownName } from '../tenants/route-key.ts'
 import type { Membership } from './membership.ts'
 
-/** A node's status in the words of the status API, which are those of the Go Piko. */
+/** A node's status as reported by the status API, which uses the same values as the Go Piko. */
 type StatusWord = 'active' | 'unreachable' | 'left'
 
 export interface NodeIdentity {
@@ -14,7 +14,7 @@ export interface NodeIdentity {
   readonly admin_addr: string
 }
 
-/** How the admin port of a node is reached. */
+/** How to connect to a node's admin port. */
 export interface AdminPort {
   readonly address: string
   readonly tls: boolean
@@ -26,7 +26,7 @@ interface GossipNode {
   readonly version: number
   readonly left: boolean
   readonly unreachable: boolean
-  /** When the node will be forgotten (RFC 3339); NO_EXPIRY while it is active. */
+  /** When the node will be removed (RFC 3339), or NO_EXPIRY while it is active. */
   readonly expiry: string
 }
 
@@ -38,12 +38,12 @@ export interface GossipEntry {
   readonly deleted: boolean
 }
 
-/** How many gossip entries this node holds of one node. */
+/** The number of gossip entries stored locally for one node. */
 export interface EntryCount {
   readonly id: string
   /** Keys that the node has published and not deleted. */
   readonly live: number
-  /** Keys that the gossip protocol uses for itself. */
+  /** Keys reserved for the gossip protocol. */
   readonly internal: number
   readonly deleted: number
 }
@@ -51,7 +51,7 @@ export interface EntryCount {
 /** Go's zero time, which the Go Piko shows for a node that does not expire. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 
-/** The cluster as this node sees it, for operators. */
+/** The local view of the cluster, formatted for the status API. */
 export class ClusterStatus {
   private readonly table: ClusterTable
   private readonly membership: Membership
@@ -70,7 +70,7 @@ export class ClusterStatus {
     return this.table.endpointCount
   }
 
-  /** Lists every known node with its numbers of endpoints and upstreams, this node first. */
+  /** Lists every known node with its endpoint and upstream counts, starting with the local node. */
   nodes(): (NodeIdentity & { endpoints: number; upstreams: number })[] {
     return Array.from(this.table.nodes(), (node) => ({
       ...identityOf(node),
@@ -80,8 +80,8 @@ export class ClusterStatus {
   }
 
   /**
-   * Returns one node with the number of upstreams of each endpoint; `endpoints` is null if it has
-   * none. The id `local` means this node.
+   * Returns a node with its upstream count per endpoint. `endpoints` is null if there are none. The
+   * ID `local` means the local node.
    */
   node(id: string): (NodeIdentity & { endpoints: ReadonlyMap<string, number> | null }) | undefined {
     const node = id === 'local' ? this.table.localNode : this.table.node(id)
@@ -92,13 +92,13 @@ export class ClusterStatus {
     return { ...identityOf(node), endpoints: endpoints.size > 0 ? endpoints : null }
   }
 
-  /** Returns how to reach a node's admin port; undefined if the node or its address is unknown. */
+  /** Returns a node's admin port, or undefined if the node or its address is unknown. */
   adminPort(id: string): AdminPort | undefined {
     const { adminAddress: address = '', adminTls: tls = false } = this.table.node(id) ?? {}
     return address === '' ? undefined : { address, tls }
   }
 
-  /** How many nodes have each status. */
+  /** Returns the number of nodes in each status. */
   counts(): ReadonlyMap<StatusWord, number> {
     const counts = new Map<StatusWord, number>([
       ['active', 0],
@@ -112,7 +112,7 @@ export class ClusterStatus {
     return counts
   }
 
-  /** Every node as gossip knows it, sorted by id. */
+  /** Returns the gossip state of every node, sorted by ID. */
   gossipNodes(): GossipNode[] {
     return Array.from(this.table.nodes(), (node) => ({
       id: node.id,
@@ -124,7 +124,7 @@ export class ClusterStatus {
     })).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
-  /** Returns one node as gossip knows it, with its entries. */
+  /** Returns the gossip state of one node, including its entries. */
   gossipNode(id: string): (GossipNode & { Entries: GossipEntry[] }) | undefined {
     const node = this.gossipNodes().find((known) => known.id === id)
     if (node === undefined) return undefined
@@ -138,7 +138,7 @@ export class ClusterStatus {
     return { ...node, Entries: entries }
   }
 
-  /** How many entries this node holds of each node, by kind. */
+  /** Yields the live, internal and deleted entry counts for each node. */
   *entryCounts(): Generator<EntryCount> {
     for (const { id } of this.table.nodes()) {
       const state = this.stateOf(id)
@@ -163,7 +163,7 @@ function identityOf(node: ClusterNode): NodeIdentity {
   return { id, status: statusWordOf(node), proxy_addr: proxyAddress, admin_addr: adminAddress }
 }
 
-/** The API calls a reachable node active. */
+/** Maps a node's status to the API value, in which `reachable` is called `active`. */
 export function statusWordOf(node: ClusterNode): StatusWord {
   const status = reportedStatus(node)
   return status === 'reachable' ? 'active' : status

@@ -5,7 +5,7 @@ import { DatagramSeal, ReplayWindow } from './datagram-seal.ts'
 
 const WINDOW = 1_024
 
-test('ReplayWindow: each datagram is fresh once, in any order, unless it is very late', () => {
+test('ReplayWindow: accepts each counter once, in any order, unless it is older than the window', () => {
   const steps = fc.array(fc.tuple(fc.nat(3), fc.nat(4_000)), { maxLength: 200 })
   fc.assert(
     fc.property(steps, (drawn) => {
@@ -25,7 +25,7 @@ test('ReplayWindow: each datagram is fresh once, in any order, unless it is very
   )
 })
 
-test('ReplayWindow: a jump as long as the window forgets everything before it', () => {
+test('ReplayWindow: a jump of a full window clears all earlier counters', () => {
   const window = new ReplayWindow()
   window.accept(0)
   window.accept(WINDOW)
@@ -36,7 +36,7 @@ test('ReplayWindow: a jump as long as the window forgets everything before it', 
   expect(window.isFresh(WINDOW)).toBe(false)
 })
 
-test('DatagramSeal: of too many senders, the one that was silent the longest is forgotten', () => {
+test('DatagramCipher: evicts the least recently active sender at the sender limit', () => {
   const keys = new KeyRing(['s3cret'])
   const [reader, loud] = [new DatagramSeal(keys), new DatagramSeal(keys)]
   const packet = Buffer.from('news')
@@ -52,7 +52,7 @@ test('DatagramSeal: of too many senders, the one that was silent the longest is 
   expect(reader.open(fromQuiet)).toEqual(packet)
 })
 
-test('DatagramSeal: a sealed packet is opened once by each node, its sender included', () => {
+test('DatagramCipher: each node, including the sender, accepts an encrypted packet exactly once', () => {
   const keys = new KeyRing(['s3cret'])
   const [sender, first, second] = [1, 2, 3].map(() => new DatagramSeal(keys)) as [
     DatagramSeal,
@@ -69,7 +69,7 @@ test('DatagramSeal: a sealed packet is opened once by each node, its sender incl
   expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
 })
 
-test('DatagramSeal: a forged datagram does not block the real one', () => {
+test('DatagramCipher: a forged datagram does not block the real one', () => {
   const keys = new KeyRing(['s3cret'])
   const sender = new DatagramSeal(keys)
   const reader = new DatagramSeal(keys)

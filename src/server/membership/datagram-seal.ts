@@ -9,16 +9,19 @@ const PROCESS_BYTES = 6
 const COUNTER_BYTES = NONCE_BYTES - PROCESS_BYTES
 const TAG_BYTES = 16
 
-/** A datagram is refused if it arrives after one whose counter is higher by this much or more. */
+/**
+ * The anti-replay window size. A datagram this far or further behind the highest counter is
+ * rejected.
+ */
 const WINDOW = 1_024
-/** Bounds the senders that have a replay window. Only authenticated senders get one. */
+/** The maximum number of senders with a replay window. Only authenticated senders get one. */
 const SENDERS_MAX = 4_096
 
-/** Bytes that sealing adds to a packet. */
+/** The bytes that encryption adds to a packet. */
 export const SEAL_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
 
 /**
- * Encrypts and authenticates datagrams with the keys of the cluster (AES-256-GCM, NIST SP 800-38D):
+ * Encrypts and authenticates datagrams with the cluster keys (AES-256-GCM, NIST SP 800-38D):
  *
  *      0        8                        20                      n-16      n
  *     ┌────────┬────────────┬───────────┬───────────────────────┬─────────┐
@@ -26,23 +29,25 @@ export const SEAL_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
  *     └────────┴────────────┴───────────┴───────────────────────┴─────────┘
  *               ╰─────── nonce ────────╯
  *
- * A nonce must never be used twice with one key, and all nodes share the key. So each process draws
- * the first half of its nonces at random, and counts in the second half.
+ * A nonce must never be reused with the same key, and all nodes share the key. Each process
+ * therefore picks the first half of its nonces at random and uses a counter for the second half.
  *
- * The counter also exposes replays: a receiver opens each datagram at most once. It remembers the
- * counters only in memory, so after a restart it can open a recorded datagram again. The gossip
- * core limits that with address proofs that expire (`gossip/address-proof.ts`).
+ * The counter also provides replay protection: a receiver accepts each datagram at most once.
+ * Counters are kept only in memory, so a captured datagram can be replayed after a restart. The
+ * gossip core limits the impact with expiring address proofs (`gossip/address-proof.ts`).
  *
- * A process also opens its own datagrams, because gossip learns from them which addresses lead back
- * to this node.
+ * A process also decrypts its own datagrams, because gossip uses them to detect addresses that loop
+ * back to the local node.
  */
 export class DatagramSeal {
   private readonly keys: KeyRing
   private readonly process = randomBytes(PROCESS_BYTES)
-  /** The window of each sending process. The one that was silent the longest is dropped first. */
+  /**
+   * The replay window of each sending process. The least recently active sender is evicted first.
+   */
   private readonly windows = new BoundedMap<string, ReplayWindow>(SENDERS_MAX)
   private counter = 0
-  /** How many datagrams were refused because they were opened before, or are too old to tell. */
+  /** The number of datagrams rejected as duplicates or as too old for the replay window. */
   replays = 0
 
   constructor(keys: KeyRing) {
@@ -59,7 +64,10 @@ export class DatagramSeal {
     return Buffer.concat([id, nonce, cipher.update(packet), cipher.final(), cipher.getAuthTag()])
   }
 
-  /** Returns the packet inside; undefined if it is a replay, was altered, or has an unknown key. */
+  /**
+   * Decrypts a datagram. Returns undefined if it is a replay, was tampered with, or uses an unknown
+   * key.
+   */
   open(sealed: Buffer): Buffer | undefined {
     if (sealed.length < SEAL_BYTES) return undefined
     const id = sealed.subarray(0, KEY_ID_BYTES)
@@ -68,13 +76,13 @@ export class DatagramSeal {
     const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
     const sender = nonce.toString('latin1', 0, PROCESS_BYTES)
     const counter = nonce.readUIntBE(PROCESS_BYTES, COUNTER_BYTES)
-    // Check before decrypting, so that refusing a replay costs no more than sending it.
+    // Check before decrypting, so that rejecting a replay is as cheap as sending it.
     if (this.windows.get(sender)?.isFresh(counter) === false) {
       this.replays += 1
       return undefined
     }
     const packet = decrypt(sealed, key)
-    // Remember the counter only now, or a forged datagram could block the real one.
+    // Record the counter only after authentication, or a forged datagram could block the real one.
     if (packet !== undefined) this.remember(sender, counter)
     return packet
   }
@@ -88,8 +96,8 @@ export class DatagramSeal {
 }
 
 /**
- * Remembers which counters of one sender were accepted, so that none is accepted twice. It is the
- * sliding window of RFC 4303 §3.4.3:
+ * Tracks which counters have been accepted from one sender, so that none is accepted twice. This is
+ * the sliding anti-replay window of RFC 4303 §3.4.3:
  *
  *      too old: refused │ one bit each: seen or not │ new: accepted
  *     ──────────────────┼───────────────────────────┼──────────────▶ counter
@@ -97,7 +105,7 @@ export class DatagramSeal {
  */
 export class ReplayWindow {
   private highest = -1
-  /** Bit `counter % WINDOW` says whether that counter was accepted. */
+  /** A bitmap in which bit `counter % WINDOW_SIZE` is set if that counter was accepted. */
   private readonly seen = new Uint32Array(WINDOW / 32)
 
   isFresh(counter: number): boolean {
@@ -106,7 +114,7 @@ export class ReplayWindow {
   }
 
   accept(counter: number): void {
-    // Slide the window: the bits up to the new counter still belong to counters of the last lap.
+    // Slide the window, clearing bits left over from the previous wraparound.
     if (counter - this.highest >= WINDOW) this.seen.fill(0)
     else for (let next = this.highest + 1; next < counter; next++) this.forget(next)
     this.highest = Math.max(this.highest, counter)

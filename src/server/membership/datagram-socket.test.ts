@@ -30,7 +30,7 @@ interface OpenPort {
   readonly heard: readonly string[]
 }
 
-/** A port that receives ten datagrams of strangers a second. */
+/** A socket with a rate limit of ten datagrams per second from unknown senders. */
 async function openPort(nodeAddresses: readonly string[]): Promise<OpenPort> {
   const heard: string[] = []
   const handler = {
@@ -45,7 +45,7 @@ async function openPort(nodeAddresses: readonly string[]): Promise<OpenPort> {
   return { datagrams, number, heard }
 }
 
-/** Sends again and again, because datagrams may be lost, until one has arrived. */
+/** Resends until a datagram arrives, since UDP may drop them. */
 async function tell(socket: Socket, { number, heard }: OpenPort, text: string): Promise<void> {
   while (!heard.includes(text)) {
     await new Promise((sent) => socket.send(text, number, '127.0.0.1', sent))
@@ -66,7 +66,7 @@ async function flood(number: number): Promise<void> {
   }
 }
 
-test('DatagramSocket: in a flood strangers are not even read, and nodes are', async () => {
+test('DatagramSocket: during a flood, reads datagrams from known nodes only', async () => {
   const nodes = [await openSocket('127.0.0.1'), await openSocket('127.0.0.1')]
   const port = await openPort(nodes.map(addressOf))
   await flood(port.number)
@@ -78,7 +78,7 @@ test('DatagramSocket: in a flood strangers are not even read, and nodes are', as
   }
 })
 
-test('DatagramSocket: in a flood, an address that the node has sent to can reply', async () => {
+test('DatagramSocket: during a flood, accepts replies from an address that the node has sent to', async () => {
   const node = await openSocket('127.0.0.1')
   const port = await openPort([])
   await flood(port.number)
@@ -88,7 +88,7 @@ test('DatagramSocket: in a flood, an address that the node has sent to can reply
   await tell(node, port, 'answer')
 })
 
-test('DatagramSocket: datagrams of strangers are received again after a flood', async () => {
+test('DatagramSocket: accepts datagrams from unknown senders again after a flood', async () => {
   const node = await openSocket('127.0.0.1')
   const port = await openPort([addressOf(node)])
   await flood(port.number)
@@ -98,7 +98,7 @@ test('DatagramSocket: datagrams of strangers are received again after a flood', 
   expect(port.heard).toContain('still here')
 })
 
-test('DatagramSocket: a known node of another address family disturbs no other', async () => {
+test('DatagramSocket: a known node in another address family does not affect the other nodes', async () => {
   const node = await openSocket('127.0.0.1')
   const port = await openPort(['[::1]:8003', addressOf(node)])
   await flood(port.number)
@@ -106,7 +106,7 @@ test('DatagramSocket: a known node of another address family disturbs no other',
   expect(port.heard).toContain('here')
 })
 
-test('DatagramSocket: a port that is closed in a flood leaves its number free', async () => {
+test('DatagramSocket: closing the socket during a flood releases the port', async () => {
   const { datagrams, number } = await openPort([addressOf(await openSocket('127.0.0.1'))])
   await flood(number)
   await datagrams.close()
@@ -117,14 +117,14 @@ test('DatagramSocket: a port that is closed in a flood leaves its number free', 
   expect(next.address().port).toBe(number)
 })
 
-test('DatagramSocket: a port that is taken is named in the error', async () => {
+test('DatagramSocket: the bind error names the port that is in use', async () => {
   const taken = (await openSocket('127.0.0.1')).address().port
   const handler = { packet: () => {}, refused: () => {}, nodeAddresses: () => [] }
   const bound = new DatagramSocket(handler, 10).bind({ host: '127.0.0.1', port: taken })
   await expect(bound).rejects.toThrow(`listen on 127.0.0.1:${taken} (UDP)`)
 })
 
-test('DatagramGate: above the limit only known addresses pass, until the next second', () => {
+test('DatagramRateLimiter: above the limit, allows only known addresses until the next second', () => {
   const gate = new DatagramGate(3, () => ['10.0.0.1:8003'])
   const allowed = (from: string, nowMs: number) => gate.admits(from, nowMs)
   expect([1, 2, 3, 4].map(() => allowed('stranger', 0))).toEqual([true, true, true, false])
@@ -133,7 +133,7 @@ test('DatagramGate: above the limit only known addresses pass, until the next se
   expect(allowed('stranger', 1_000)).toBe(true)
 })
 
-test('DatagramGate: known addresses are read once a second at most, and only in a flood', () => {
+test('DatagramRateLimiter: fetches known addresses at most once per second, and only during a flood', () => {
   let asked = 0
   const gate = new DatagramGate(1, () => {
     asked += 1

@@ -8,63 +8,65 @@ import { isAnyAddress, parseNodeAddress, takesFamilyOf } from './node-address.ts
 
 interface DatagramSocketHandler {
   packet(from: string, bytes: Buffer): void
-  /** A stranger's datagram was dropped. `address` is the sender's IP address, without a port. */
+  /**
+   * Called when a datagram from an unknown sender is dropped. `address` is its IP, without a port.
+   */
   refused(address: string): void
-  /** Returns the addresses of the known nodes, whose datagrams are received even in a flood. */
+  /** Returns the addresses of known nodes, whose datagrams are accepted even during a flood. */
   nodeAddresses(): Iterable<string>
 }
 
 type Family = 'udp4' | 'udp6'
 
-/** Bounds the connected sockets, because the kernel searches the sockets of a port one by one. */
+/** Limits the number of connected sockets, because the kernel scans a port's sockets linearly. */
 const CONNECTED_MAX = 256
 
-/** The connected sockets are closed after this long without a flood. */
+/** The connected sockets are closed once there has been no flood for this long. */
 const CALM_MS = 10_000
 
 /**
- * The UDP side of the gossip port. It keeps a flood from *strangers*, the senders that are not
- * known nodes, from crowding out the nodes.
+ * The UDP side of the gossip port. It keeps a flood from unknown senders from crowding out traffic
+ * from known nodes.
  *
  * Normally one shared socket receives from everyone. Dropping a flood in JavaScript would not help,
- * because most of the cost is in reading each datagram. So when strangers exceed their limit, each
- * known node gets a socket that is connected to its address, and the shared socket is closed for
- * the rest of the second. The kernel then drops the flood.
+ * because most of the cost is in reading each datagram. So when the rate limit is exceeded, each
+ * known node gets its own connected socket, and the shared socket is closed for the rest of the
+ * second. The kernel then drops the flood.
  *
- *     normal    all senders ─▶ [ shared socket ]
+ *     normal    all senders ─────▶ [ shared socket ]
  *
- *     flood     node A ──────▶ [ socket connected to A ]
- *               node B ──────▶ [ socket connected to B ]
- *               strangers ───▶ dropped by the kernel
+ *     flood     node A ──────────▶ [ socket connected to A ]
+ *               node B ──────────▶ [ socket connected to B ]
+ *               unknown senders ─▶ dropped by the kernel
  *
- * A node that is new counts as a stranger, so its datagrams can be lost during a flood. With more
- * than CONNECTED_MAX known nodes, the shared socket stays open, and the flood is read and dropped.
+ * A new node is an unknown sender, so its datagrams can be lost during a flood. With more than
+ * CONNECTED_MAX known nodes, the shared socket stays open, and the flood is read and dropped.
  *
- * A port on `::` has one shared socket for each IP family, because whether a single socket receives
- * both depends on the system's settings.
+ * A port bound to `::` has one shared socket per IP family, because whether a single socket
+ * receives both depends on system settings.
  *
- * All these sockets bind the same port with SO_REUSEADDR. So UDP would not notice a second node on
- * the same port; that node fails when it binds the TCP side.
+ * All of these sockets bind the same port with SO_REUSEADDR, so the UDP bind does not detect a
+ * second node on the same port. That node fails when it binds the TCP side.
  */
 export class DatagramSocket {
   private readonly handler: DatagramSocketHandler
   private readonly gate: DatagramGate
   private readonly connected = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
-  /** The shared sockets; empty while a flood is being shed. */
+  /** The shared sockets. Empty while a flood is being shed. */
   private shared: ReadonlyMap<Family, Socket> = new Map()
   private isShedding = false
   private isClosed = false
   private reopenTimer: NodeJS.Timeout | undefined
   private calmTimer: NodeJS.Timeout | undefined
 
-  /** Beyond `strangersPerSecond` datagrams in a second, only those of known nodes are received. */
+  /** Above `ratePerSecond` datagrams per second, only datagrams from known nodes are accepted. */
   constructor(handler: DatagramSocketHandler, strangersPerSecond: number) {
     this.handler = handler
     this.gate = new DatagramGate(strangersPerSecond, () => handler.nodeAddresses())
   }
 
-  /** Rejects with a ListenError. */
+  /** Binds the UDP port. Rejects with a ListenError on failure. */
   async bind(address: HostPort): Promise<void> {
     this.address = address
     try {
@@ -75,7 +77,7 @@ export class DatagramSocket {
     }
   }
 
-  /** Sends a datagram; it may be lost. */
+  /** Sends a datagram. Delivery is not guaranteed. */
   send(address: string, bytes: Uint8Array): void {
     if (this.shared.size > 0) {
       const { host, port } = parseNodeAddress(address)
@@ -102,7 +104,7 @@ export class DatagramSocket {
     if (!this.isShedding) void this.shed()
   }
 
-  /** Switches to the connected sockets until the gate's next window begins. */
+  /** Switches to the connected sockets until the next rate limit window starts. */
   private async shed(): Promise<void> {
     const nodes = this.gate.known
     if (nodes.size > CONNECTED_MAX) return
@@ -138,7 +140,10 @@ export class DatagramSocket {
     await Promise.all(missing.map(async (address) => this.connect(address)))
   }
 
-  /** Sends during a flood. An unknown address gets a socket too, so that its reply can arrive. */
+  /**
+   * Sends during a flood. An unknown address also gets a connected socket, so that its reply can
+   * arrive.
+   */
   private async sendConnected(address: string, bytes: Uint8Array): Promise<void> {
     if (this.isClosed) return
     const hasRoom = this.connected.size < CONNECTED_MAX
@@ -193,7 +198,8 @@ export class DatagramSocket {
       socket.close()
       throw error
     }
-    // The socket reports an unreachable peer as an error. Gossip detects that by itself.
+    // An unreachable peer surfaces as a socket error. Ignore it, since gossip has its own failure
+    // detector.
     socket.on('error', () => {})
     return socket
   }
@@ -204,8 +210,8 @@ function familyOf(host: string): Family {
 }
 
 /**
- * Limits the datagrams that are received in a second. Up to the limit it admits every sender.
- * Beyond it, it admits only known addresses, so that a flood from elsewhere silences no node.
+ * Limits received datagrams per second. Below the limit every sender is allowed. Above it only
+ * known addresses are allowed, so that a flood cannot drown out other nodes.
  */
 export class DatagramGate {
   private readonly strangersPerSecond: number
@@ -224,7 +230,7 @@ export class DatagramGate {
     return count <= this.strangersPerSecond || this.known.has(from)
   }
 
-  /** The known addresses. They are read at most once in a window, and only in a flood. */
+  /** The known addresses. They are fetched at most once per window, and only during a flood. */
   get known(): ReadonlySet<string> {
     this.knownNow ??= new Set(this.knownAddresses())
     return this.knownNow

@@ -14,64 +14,70 @@ import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import { SocketDialer, type Dialled } from '../../net/socket/socket-dialer.ts'
 import { Tarpit } from '../../net/limits/tarpit.ts'
 
-/** The first byte of a stream between nodes, which says what the stream is for. */
+/** The first byte of a stream between nodes, which identifies the stream's purpose. */
 export const StreamKind = { sync: 0x53, relay: 0x52 } as const
 export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind]
 
-/** Handles what the port receives. If the cluster has a secret, all of it is authenticated. */
+/**
+ * Handles traffic received on the port. If the cluster has a secret, all of it is authenticated.
+ */
 interface GossipPortHandler {
   packet(from: string, bytes: Uint8Array): void
-  /** Another node opened a stream. Its first byte has been read, and the socket is paused. */
+  /**
+   * Called when a peer opens a stream. Its first byte has been consumed and the socket is paused.
+   */
   stream(kind: StreamKind, socket: Socket): void
-  /** Returns the addresses of the known nodes, whose datagrams are received even in a flood. */
+  /** Returns the addresses of known nodes, whose datagrams are accepted even during a flood. */
   nodeAddresses(): Iterable<string>
 }
 
-/** Limits of the port, for all senders together. */
+/** Limits for the gossip port, shared across all senders. */
 export interface GossipPortLimits {
-  /** How many TCP connections the port accepts at a time. */
+  /** The maximum number of concurrent TCP connections. */
   readonly maxConnections: number
-  /** Beyond this many datagrams in a second, only those of known nodes are received. */
+  /** Above this many datagrams per second, only datagrams from known nodes are accepted. */
   readonly maxStrangerPackets: number
   readonly exceeded: (limit: 'max_connections' | 'max_stranger_packets', address: string) => void
 }
 
 interface GossipPortOptions {
-  /** The keys of the cluster. Without them nothing is encrypted or authenticated. */
+  /** The cluster keys. Without them, traffic is neither encrypted nor authenticated. */
   readonly keys: KeyRing | undefined
   readonly limits: GossipPortLimits
-  /** Is told how much garbage the datagrams leave, so that it can collect in time. */
+  /**
+   * Receives estimates of the garbage that datagrams allocate, so that it can trigger GC in time.
+   */
   readonly youngGc: YoungGenerationGc
-  /** If set, it gets each accepted connection unread, to pass it to a worker process. */
+  /** If set, receives each accepted connection before any read, to pass it to a worker process. */
   readonly handOver?: ((socket: Socket) => void) | undefined
 }
 
-/** The handler until `attach` is called. */
+/** The default handler, used until `attach` is called. */
 const NO_HANDLER: GossipPortHandler = {
   packet: () => {},
   stream: (_kind, socket) => socket.destroy(),
   nodeAddresses: () => [],
 }
 
-/** How many streams may wait for their first byte at a time, and for how long. */
+/** How many streams may be waiting for their first byte at once, and the timeout for that byte. */
 const UNDECLARED_MAX = 256
 const DECLARE_MS = 5_000
 
-/** Bounds the streams of an unknown kind in the tarpit, so that connections remain for nodes. */
+/** Limits how many streams of unknown kind are tarpitted, to leave connections free for nodes. */
 const HELD_MAX = 256
 
 /**
- * How much garbage each datagram is counted as. The figure is too high on purpose, so that
- * collections are frequent and short: collecting a thousand datagrams takes a third of a
- * millisecond, which delays requests during a flood.
+ * The amount of garbage charged per datagram. It is deliberately overestimated to keep collections
+ * frequent and short: collecting 1,000 datagrams takes about 0.3 ms, which delays requests during a
+ * flood.
  */
 const DATAGRAM_GARBAGE_BYTES = 8_192
 
-/** The start of an HTTP request. */
+/** Matches the start of an HTTP request. */
 const HTTP_METHOD = /^[A-Z]{3,7} /
 const HTTP_METHOD_BYTES = 8
 
-/** Bounds the reconciliations that other nodes run at a time. Each may buffer a whole message. */
+/** Limits concurrent inbound gossip syncs, since each may buffer a whole message. */
 const SYNCS_MAX = 16
 
 /** TLS with a pre-shared key and an ephemeral key exchange, which gives forward secrecy. */
@@ -82,12 +88,12 @@ const PSK_OPTIONS = {
 } as const
 
 /**
- * The port on which nodes talk to each other, over UDP and TCP. Datagrams carry gossip. Streams
- * carry relay sessions, and gossip that does not fit into datagrams.
+ * The port that nodes use to talk to each other, over UDP and TCP. Datagrams carry gossip. TCP
+ * streams carry relay sessions and gossip that is too large for datagrams.
  *
- * With a cluster secret, datagrams are sealed (datagram-seal.ts) and streams use TLS with a
- * pre-shared key (RFC 5489). Without one both are plain, and any host that reaches the port can act
- * as a node.
+ * With a cluster secret, datagrams are encrypted (datagram-cipher.ts) and streams use TLS with a
+ * pre-shared key (RFC 5489). Without one, both are plaintext and any host that can reach the port
+ * can act as a node.
  */
 export class GossipPort {
   private handler: GossipPortHandler = NO_HANDLER
@@ -97,7 +103,7 @@ export class GossipPort {
   private readonly server: Server
   private readonly packets: DatagramSocket
   private readonly dialer = new SocketDialer()
-  /** The functions that cancel the dials in progress. */
+  /** Cancel functions for the dials in progress. */
   private readonly dials = new Map<symbol, () => void>()
   private readonly sockets = new Set<Socket>()
   private readonly limits: GossipPortLimits
@@ -106,7 +112,10 @@ export class GossipPort {
   private readonly tarpit = new Tarpit(HELD_MAX)
   private undeclared = 0
   private syncs = 0
-  /** How many datagrams failed authentication, were replays, or came to a closed port. */
+  /**
+   * The number of datagrams that failed authentication, were replays, or arrived while the port was
+   * closed.
+   */
   foreignPackets = 0
 
   constructor({ keys, limits, youngGc, handOver }: GossipPortOptions) {
@@ -126,43 +135,46 @@ export class GossipPort {
     this.server.on('drop', (dropped) => this.tooMany(dropped?.remoteAddress ?? ''))
   }
 
-  /** How many sealed datagrams were refused as replays. */
+  /** The number of encrypted datagrams rejected as replays. */
   get replayedPackets(): number {
     return this.seal?.replays ?? 0
   }
 
-  /** Sets the handler of datagrams and streams. Call it before `listen`. */
+  /** Sets the handler for datagrams and streams. Call this before `listen`. */
   attach(handler: GossipPortHandler): void {
     this.handler = handler
   }
 
   /**
-   * A closed port stays bound, but exchanges nothing with other nodes: its streams end, and it
-   * neither takes nor sends datagrams and connections. The nodes then lose each other as in a
-   * partition, and find each other again when the port opens. Only a port without keys closes.
+   * Closes or reopens the port. A closed port stays bound but exchanges no traffic: existing
+   * streams are destroyed, and datagrams and connections are blocked in both directions. To the
+   * cluster this looks like a partition, which heals when the port reopens. Only a port without
+   * keys is ever closed.
    */
   setClosed(isClosed: boolean): void {
     this.isClosed = isClosed
     if (isClosed) for (const socket of this.sockets) socket.destroy()
   }
 
-  /** Binds TCP and UDP to the same port number. Rejects with a ListenError. */
+  /** Binds TCP and UDP to the same port number. Rejects with a ListenError on failure. */
   async listen(address: HostPort): Promise<HostPort> {
     const bound = await listen(this.server, address, 'gossip')
-    // Bind UDP to the address that the system chose for TCP. A name has become one of its
-    // addresses, and an empty host has become `::` if the machine has IPv6.
+    // Bind UDP to the address that the OS chose for TCP. At this point a hostname has been resolved
+    // to one IP, and an empty host has become `::` if the machine has IPv6.
     const { address: host } = this.server.address() as AddressInfo
     await this.packets.bind({ ...bound, host })
     return address.host === '' ? bound : { ...bound, host }
   }
 
-  /** In a worker, which does not listen: takes a connection that the primary process accepted. */
+  /**
+   * Accepts a connection handed over by the primary process. Used in workers, which do not listen.
+   */
   adopt(socket: Socket): void {
     if (this.sockets.size >= this.limits.maxConnections) this.refuse(socket)
     else adoptConnection(this.server, socket)
   }
 
-  /** Sends a datagram; it may be lost. */
+  /** Sends a datagram. Delivery is not guaranteed. */
   send(address: string, bytes: Uint8Array): void {
     if (!this.isClosed) this.packets.send(address, this.seal?.seal(bytes) ?? bytes)
   }
@@ -224,12 +236,13 @@ export class GossipPort {
       ...PSK_OPTIONS,
       socket,
       pskCallback: () => ({ psk: streamKey, identity: id.toString('hex') }),
-      // The key proves that the peer belongs to the cluster: there are no certificates to check.
+      // There are no certificates to verify: the pre-shared key proves that the peer is in the
+      // cluster.
       checkServerIdentity: () => undefined,
     })
   }
 
-  /** Waits for the first byte of the stream, its kind. */
+  /** Waits for the stream's first byte, which identifies its kind. */
   private accepted(socket: Socket): void {
     if (this.isClosed) return void socket.destroy()
     this.track(socket)
@@ -252,7 +265,10 @@ export class GossipPort {
     })
   }
 
-  /** Tarpits a stream of an unknown kind. An HTTP client is first told which port this is. */
+  /**
+   * Tarpits a stream of unknown kind. An HTTP client first gets a response saying that this is the
+   * gossip port.
+   */
   private refuseUnknown(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {
       socket.write(replyBytes(GOSSIP_PORT_RESPONSE))

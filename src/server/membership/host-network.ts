@@ -6,13 +6,13 @@ import { networkInterfaces } from 'node:os'
 import { parseHostPort, type HostPort } from '../../std/host-port.ts'
 import { ipBytes, ipText } from '../../std/ip-address.ts'
 
-/** What the operating system knows about the machine's network. */
+/** Queries the operating system about the machine's network configuration. */
 export interface HostNetwork {
-  /** The addresses of all interfaces. */
+  /** Returns the addresses of all interfaces. */
   interfaces(): readonly string[]
-  /** The addresses of a name; rejects when it cannot be resolved. */
+  /** Resolves a hostname to its IP addresses. Rejects if it cannot be resolved. */
   resolve(host: string): Promise<readonly string[]>
-  /** The source address of datagrams to `target`; undefined if there is no route. */
+  /** Returns the source address used to reach `target`, or undefined if there is no route. */
   sourceFor(target: string): Promise<string | undefined>
 }
 
@@ -23,7 +23,7 @@ export const SYSTEM_NETWORK: HostNetwork = {
   interfaces: () =>
     Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
   resolve: addressesOf,
-  // Connecting a UDP socket makes the system choose a route, and sends nothing.
+  // Connecting a UDP socket makes the OS choose a route without sending anything.
   async sourceFor(target) {
     const socket = createSocket(isIPv6(target) ? 'udp6' : 'udp4')
     try {
@@ -51,8 +51,8 @@ export async function resolveJoinAddress(
 }
 
 /**
- * Resolves a name or an address to IP addresses. They are spelled as the system spells the senders
- * of datagrams, so that the two can be compared as text.
+ * Resolves a hostname or IP literal to IP addresses. They are normalized to the format that the OS
+ * uses for datagram senders, so that the two can be compared as strings.
  */
 export async function addressesOf(host: string): Promise<string[]> {
   const bytes = ipBytes(host.replace(/^\[(.*)\]$/, '$1'))

@@ -8,18 +8,18 @@ type RivalEvent = Extract<MembershipEvent, { readonly type: 'rival' }>
 const LOG_INTERVAL_MS = 60_000
 const CONFLICTS_MAX = 64
 
-/** The level and the message of the log line, by what this node does about the conflict. */
+/** The log level and message for each outcome of an ID conflict. */
 const LOG_LINES = {
   waits: ['error', 'node id is taken: waiting until the node that has it is gone'],
   keeps: ['warn', 'another node uses the id of this node, which keeps it'],
   yields: ['error', 'node id belongs to an older node: leaving'],
 } as const satisfies Record<RivalEvent['outcome'], readonly ['error' | 'warn', string]>
 
-/** Logs that another process uses this node's id, and signals when this node has to give way. */
+/** Logs node ID conflicts, and signals when the local node has to give up its ID. */
 export class IdConflicts {
-  /** Resolves when this node has left the cluster because an older node has its id. */
+  /** Resolves when the local node has left the cluster because an older node has the same ID. */
   readonly displaced: Promise<Error>
-  /** This node's gossip address, for the messages; set when gossip starts. */
+  /** The local gossip address, used in messages. Set when gossip starts. */
   ownAddress = ''
   private readonly nodeId: string
   private readonly logger: Logger
@@ -43,7 +43,7 @@ export class IdConflicts {
     if (outcome === 'yields') this.displace(new Error(this.describe(address)))
   }
 
-  /** Returns the error message of a conflict. `holder` is the other's address, '' if unknown. */
+  /** Formats the conflict error. `holder` is the other node's address, or '' if unknown. */
   describe(holder: string): string {
     const other = holder === '' ? 'another node' : `the node at ${holder}`
     return (

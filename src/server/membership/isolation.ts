@@ -1,32 +1,35 @@
 import type { DigestEntry } from '../../gossip/digest.ts'
 
-/** How often a node that receives no datagrams probes others over TCP. */
+/** How often a node that receives no datagrams probes other nodes over TCP. */
 const ROUND_MS = 1_000
-/** How many further addresses each round tries, besides those that answered in the last one. */
+/**
+ * How many new addresses each round probes, in addition to those that responded in the previous
+ * round.
+ */
 const ADDRESSES_PER_ROUND = 3
 /**
- * How long the node counts as isolated after the last evidence. This also gives all peers time to
- * become reachable again once datagrams return.
+ * How long the node stays marked as isolated after the last evidence of isolation. This also gives
+ * all peers time to become reachable again once datagrams resume.
  */
 const EVIDENCE_MS = 5_000
 
-/** What a probed node says about itself. */
+/** A probed node's report about itself. */
 type Answer = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
 
 /**
- * Detects that this node is *isolated*: other nodes are alive, but none of their datagrams arrive,
- * for example because a firewall drops UDP. An isolated node reports that it is not ready.
+ * Detects that the local node is *isolated*: other nodes are alive but none of their datagrams
+ * arrive, for example because a firewall drops UDP. An isolated node reports that it is not ready.
  *
- * Silence alone is no evidence, because the last survivor of a cluster receives no datagrams
- * either, and must stay ready. So the node probes other addresses over TCP. If the heartbeat of one
- * process rises between two answers, that process still receives datagrams, and the fault is here.
+ * Receiving no datagrams is not enough evidence, because the last surviving node of a cluster
+ * receives none either and must stay ready. The node therefore probes other addresses over TCP. If
+ * a process's heartbeat increases between two probes, that process is still receiving datagrams, so
+ * the fault is local.
  *
- * A node's heartbeat stops while it receives no datagrams. So if UDP fails for the whole cluster,
- * no node finds evidence, and all stay ready. A node that is cut off on TCP as well also stays
- * ready.
+ * A node's heartbeat stops while it receives no datagrams. If UDP fails across the whole cluster,
+ * no node finds evidence and all stay ready. A node that is also cut off over TCP stays ready too.
  */
 export class Isolation {
-  /** The addresses that answered in the last round. The next round probes them again. */
+  /** The addresses that responded in the last round, which the next round probes again. */
   private answering = new Set<string>()
   private readonly answers = new Map<string, Answer>()
   private nextRoundMs = 0
@@ -37,12 +40,12 @@ export class Isolation {
     return nowMs < this.untilMs
   }
 
-  /** Notes that datagrams arrive. Answers from before say nothing about the next silence. */
+  /** Records that datagrams are arriving, and discards earlier probe results as stale. */
   hears(): void {
     this.answers.clear()
   }
 
-  /** Returns the addresses to probe now. Call it while no datagrams arrive. */
+  /** Returns the addresses to probe now. Call this while no datagrams are arriving. */
   due(addressesOf: () => readonly string[], nowMs: number): string[] {
     if (nowMs < this.nextRoundMs) return []
     this.nextRoundMs = nowMs + ROUND_MS
@@ -55,7 +58,7 @@ export class Isolation {
     return [...inTurn].slice(0, count)
   }
 
-  /** Notes the answer to a probe. */
+  /** Records the response to a probe. */
   answered(address: string, answer: Answer, nowMs: number): void {
     const last = this.answers.get(address)
     this.answers.set(address, answer)

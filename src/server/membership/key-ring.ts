@@ -3,11 +3,14 @@ import type { ClusterConfig } from './settings.ts'
 
 /** The keys that are derived from one secret. */
 export interface ClusterKey {
-  /** Names the secret on the wire without revealing it. It is the same 8 bytes on every node. */
+  /**
+   * An 8-byte key ID that identifies the secret on the wire without revealing it. The same on every
+   * node.
+   */
   readonly id: Buffer
-  /** Seals datagrams with AES-256-GCM. */
+  /** The AES-256-GCM key for datagrams. */
   readonly packetKey: Buffer
-  /** The pre-shared key of TLS streams. */
+  /** The pre-shared key for TLS streams. */
   readonly streamKey: Buffer
 }
 
@@ -15,9 +18,9 @@ const KEY_BYTES = 32
 const ID_BYTES = 8
 
 /**
- * The keys of a cluster. A node sends with the keys of its current secret, and accepts those of all
- * its secrets. So the secret can be replaced without downtime, if each step reaches all nodes
- * before the next one begins:
+ * The cluster's keys. A node sends with the keys of its current secret and accepts the keys of all
+ * its secrets. The secret can therefore be rotated without downtime, as long as each step is rolled
+ * out to all nodes before the next:
  *
  *     secret: old                         the starting point
  *     secret: old, previous: [new]        nodes accept the new secret
@@ -28,20 +31,20 @@ export class KeyRing {
   readonly current: ClusterKey
   private readonly byId: ReadonlyMap<string, ClusterKey>
 
-  /** Returns undefined if no secret is configured. */
+  /** Builds the key ring from the configuration. Returns undefined if no secret is set. */
   static configured(config: ClusterConfig): KeyRing | undefined {
     const [current, ...previous] = clusterSecrets(config)
     return current === undefined ? undefined : new KeyRing([current, ...previous])
   }
 
-  /** The first secret is the one to send with. */
+  /** The first secret is used for sending. */
   constructor([current, ...others]: readonly [string, ...string[]]) {
     const keys = [current, ...others].map(deriveKey)
     this.current = keys[0] as ClusterKey
     this.byId = new Map(keys.map((key) => [key.id.toString('hex'), key]))
   }
 
-  /** Returns the key with this id; undefined if this node does not have its secret. */
+  /** Returns the key with this ID, or undefined if this node does not have the matching secret. */
   find(id: Buffer): ClusterKey | undefined {
     return this.byId.get(id.toString('hex'))
   }
@@ -52,7 +55,10 @@ export function clusterSecrets({ secret, previousSecrets }: ClusterConfig): stri
   return secret.isSet ? [secret, ...previousSecrets].map((text) => text.reveal()) : []
 }
 
-/** Derives the keys with HKDF (RFC 5869). A different info text for each makes them independent. */
+/**
+ * Derives the keys with HKDF (RFC 5869). Each uses a different `info` string, so they are
+ * independent.
+ */
 function deriveKey(secret: string): ClusterKey {
   const derive = (use: string, byteLength: number): Buffer =>
     Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', use, byteLength))

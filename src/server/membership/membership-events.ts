@@ -5,8 +5,8 @@ import type { Logger } from '../../log/logger.ts'
 import { unreachable } from '../../std/assert.ts'
 
 /**
- * The events of gossip (gossip/events.ts) that concern other nodes, with the fields that the
- * routing table needs. Membership handles the events about this node itself.
+ * The gossip events (gossip/events.ts) about peers, reduced to the fields that the routing table
+ * needs. Membership handles the events about the local node.
  */
 export type PeerEvent =
   | { readonly type: 'joined'; readonly id: string; readonly address: string }
@@ -17,24 +17,24 @@ export type PeerEvent =
 export interface MembershipEventsOptions {
   readonly table: ClusterTable
   readonly logger: Pick<Logger, 'info' | 'debug'>
-  /** An endpoint got an upstream on another node. */
+  /** Called when an endpoint has gained an upstream on a peer. */
   readonly appeared: (routeKey: RouteKey) => void
-  /** Listeners on another node have claimed a host name, or released it. */
+  /** Called when listeners on a peer have claimed or released a hostname. */
   readonly hostClaimed: (host: string) => void
-  /** Another node has opened its ports, or is reachable again. */
+  /** Called when a peer has opened its ports or is reachable again. */
   readonly opened: () => void
-  /** A node can no longer be relayed to. */
+  /** Called when requests can no longer be relayed to a peer. */
   readonly gone: (nodeId: string) => void
 }
 
-/** A key of a node with its new value, which is '' if the key was deleted. */
+/** A changed gossip key and its new value, which is '' if the key was deleted. */
 interface KeyChange {
   readonly id: string
   readonly key: string
   readonly value: string
 }
 
-/** Feeds the routing table with the events of gossip, and then notifies what depends on them. */
+/** Applies gossip events to the routing table, then notifies the components that depend on them. */
 export class MembershipEvents {
   private readonly options: MembershipEventsOptions
 
@@ -57,8 +57,8 @@ export class MembershipEvents {
         table.unreachable(event.id, nowMs)
         return gone(event.id)
       case 'left':
-        // Do not call `gone`: a node that leaves still finishes the requests that were relayed to
-        // it.
+        // Do not call `onPeerGone`: a node that has left still finishes the requests already
+        // relayed to it.
         return table.left(event.id, nowMs)
       case 'expired':
         table.expired(event.id, nowMs)
@@ -74,7 +74,7 @@ export class MembershipEvents {
     }
   }
 
-  /** Logs a changed key, and calls the callback that depends on it. */
+  /** Logs a changed key and invokes the matching callback. */
   private notify({ id, key, value }: KeyChange): void {
     const { logger, appeared, opened, hostClaimed } = this.options
     const parsed = parseNodeKey(key)
@@ -85,7 +85,7 @@ export class MembershipEvents {
     }
     if (parsed.kind !== 'endpoint') {
       const isAddress = parsed.kind === 'proxy-address' || parsed.kind === 'admin-address'
-      const message = isAddress ? 'node told its address' : 'node told of itself'
+      const message = isAddress ? 'node advertised an address' : 'node metadata changed'
       logger.debug(message, { 'node-id': id, key, value })
       if (parsed.kind === 'proxy-address') opened()
       if (parsed.kind === 'host') hostClaimed(parsed.host)

@@ -13,12 +13,12 @@ import { serverConfig } from '../settings.ts'
 import { ClusterStatus } from './cluster-status.ts'
 import { Membership } from './membership.ts'
 
-/** Memberships in virtual time, on a network in memory. */
+/** Tests Membership in virtual time on an in-memory network. */
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-/** One end of a stream in memory. */
+/** One end of an in-memory stream. */
 class MemorySocket extends Socket {
   peer: MemorySocket | undefined
 
@@ -47,14 +47,14 @@ class MemorySocket extends Socket {
   }
 }
 
-/** Carries datagrams and streams between members, each in a turn of its own. */
+/** Delivers datagrams and streams between members, each in a separate event-loop iteration. */
 class Network {
   readonly members = new Map<string, Member>()
-  /** Addresses that are cut off. */
+  /** Addresses that are partitioned from the network. */
   readonly cut = new Set<string>()
-  /** Addresses that can send and dial, but receive no datagram and no connection. */
+  /** Addresses that can send and dial, but receive no datagrams or connections. */
   readonly isolated = new Set<string>()
-  /** Whether streams reach those addresses. */
+  /** Whether TCP streams still reach the send-only addresses. */
   passesStreams = false
 
   carry(from: string, to: string, bytes: Uint8Array): void {
@@ -80,7 +80,7 @@ class Network {
   }
 }
 
-/** A node's membership, and a record of its callbacks. */
+/** A node's Membership, with a log of its callbacks. */
 class Member {
   readonly logger = new RecordingLogger()
   readonly table: ClusterTable
@@ -113,7 +113,7 @@ class Member {
     this.membership.start({ bound: place, advertised: place })
   }
 
-  /** The statuses of the nodes that it knows. */
+  /** Returns the status of each node known to this member. */
   get statuses(): Record<string, string> {
     return Object.fromEntries(Array.from(this.table.nodes(), ({ id, status }) => [id, status]))
   }
@@ -129,7 +129,7 @@ interface MemberOptions {
 const FIRST = { id: 'n1', host: '10.0.0.1' }
 const SECOND = { id: 'n2', host: '10.0.0.2', join: ['10.0.0.1'] }
 
-/** Two nodes, of which the second one has joined the first. */
+/** Starts two nodes, with the second joining the first. */
 async function twoMembers(): Promise<{ network: Network; first: Member; second: Member }> {
   const network = new Network()
   const first = new Member(network, FIRST)
@@ -140,7 +140,7 @@ async function twoMembers(): Promise<{ network: Network; first: Member; second: 
   return { network, first, second }
 }
 
-/** The outcome of a promise, with as much virtual time as it takes. */
+/** Advances virtual time until the promise settles, and returns its outcome. */
 async function settled<Value>(promise: Promise<Value>): Promise<Value> {
   const over = vi.fn<() => void>()
   promise.then(over, over)
@@ -150,12 +150,12 @@ async function settled<Value>(promise: Promise<Value>): Promise<Value> {
   return promise
 }
 
-test('Membership: a node with nothing to join begins at once', async () => {
+test('Membership: a node without join addresses starts immediately', async () => {
   const { membership } = new Member(new Network(), FIRST)
   await expect(membership.join()).resolves.toBeUndefined()
 })
 
-test('Membership: a node joins another, and both know both', async () => {
+test('Membership: after a join, both nodes know each other', async () => {
   const { first, second } = await twoMembers()
   const both = { n1: 'reachable', n2: 'reachable' }
   expect([first.statuses, second.statuses]).toEqual([both, both])
@@ -163,7 +163,7 @@ test('Membership: a node joins another, and both know both', async () => {
   expect(first.logger.messages).toContain('node joined')
 })
 
-test('Membership: a node that has to join others and meets none fails to start', async () => {
+test('Membership: a node fails to start if it must join a cluster and finds no peer', async () => {
   const flags = ['--cluster.join-timeout', '5s']
   const { membership } = new Member(new Network(), { ...SECOND, flags })
   await expect(settled(membership.join())).rejects.toThrow(
@@ -171,7 +171,7 @@ test('Membership: a node that has to join others and meets none fails to start',
   )
 })
 
-test('Membership: a node that may begin alone waits a second for the others', async () => {
+test('Membership: a node that may start alone waits one second for peers', async () => {
   const flags = ['--cluster.abort-if-join-fails=false']
   const { membership, logger } = new Member(new Network(), { ...SECOND, flags })
   const startMs = performance.now()
@@ -180,14 +180,14 @@ test('Membership: a node that may begin alone waits a second for the others', as
   expect(logger.messages).toContain('failed to join the cluster; retrying')
 })
 
-test('Membership: a node whose list has itself only begins at once', async () => {
+test('Membership: a node whose join list contains only itself starts immediately', async () => {
   const alone = { ...SECOND, join: ['10.0.0.2'] }
   const { membership, logger } = new Member(new Network(), alone)
   await settled(membership.join())
   expect(logger.messages).toContain('no other node to join yet; still looking')
 })
 
-test('Membership: a node that is stopped while it waits to join never begins', async () => {
+test('Membership: a node that is stopped while waiting to join never starts serving', async () => {
   const { membership } = new Member(new Network(), SECOND)
   const begun = vi.fn<() => void>()
   void membership.join().finally(begun)
@@ -197,7 +197,7 @@ test('Membership: a node that is stopped while it waits to join never begins', a
   expect(begun).not.toHaveBeenCalled()
 })
 
-test('Membership: a name that cannot be looked up is reported with the reason', async () => {
+test('Membership: reports an unresolvable join hostname with the reason', async () => {
   const flags = ['--cluster.join-timeout', '1s']
   const name = 'no-such-host.invalid'
   const { membership } = new Member(new Network(), { ...SECOND, join: [name], flags })
@@ -205,7 +205,7 @@ test('Membership: a name that cannot be looked up is reported with the reason', 
   await expect(membership.join()).rejects.toThrow(name)
 })
 
-test('Membership: other nodes know an endpoint until its last upstream is gone', async () => {
+test('Membership: peers see an endpoint until its last upstream disconnects', async () => {
   const { first, second } = await twoMembers()
   first.membership.advertiseEndpoint(asRouteKey('shop'), 2)
   await vi.advanceTimersByTimeAsync(1_000)
@@ -217,7 +217,7 @@ test('Membership: other nodes know an endpoint until its last upstream is gone',
   expect(second.appeared).toEqual(['shop'])
 })
 
-test('Membership: a node that advertises its proxy port has opened its ports', async () => {
+test('Membership: reports a peer as ready once it advertises its proxy address', async () => {
   const { first, second } = await twoMembers()
   expect(second.opened).toBe(0)
   first.membership.advertise(PROXY_ADDRESS_KEY, '10.0.0.1:8000')
@@ -225,7 +225,7 @@ test('Membership: a node that advertises its proxy port has opened its ports', a
   expect([second.opened, second.table.node('n1')?.proxyAddress]).toEqual([1, '10.0.0.1:8000'])
 })
 
-test('Membership: the features of a node are known before any of its endpoints', async () => {
+test("Membership: peers learn a node's features before any of its endpoints", async () => {
   const { first, second } = await twoMembers()
   first.membership.advertiseEndpoint(asRouteKey('shop'), 1)
   await vi.advanceTimersByTimeAsync(1_000)
@@ -233,13 +233,13 @@ test('Membership: the features of a node are known before any of its endpoints',
   expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([1, OWN_NODE_FEATURES])
 })
 
-test('Membership: a node gossips all its features, and they fit into the values', () => {
+test('Membership: a node gossips all its features within the value size limit', () => {
   const values = GOSSIPED_FEATURES.map(([, value]) => value).toReversed()
   expect(values.flatMap((value) => [...parseFeatures(value)])).toEqual(OWN_NODE_FEATURES)
   for (const value of values) expect(value.length).toBeLessThanOrEqual(VALUE_BYTES_MAX)
 })
 
-test('Membership: a node that was told to stop is leaving, then left', async () => {
+test('Membership: a node that shuts down is first marked as leaving, then as left', async () => {
   const { first, second } = await twoMembers()
   first.membership.tellLeaving()
   await vi.advanceTimersByTimeAsync(1_000)
@@ -250,11 +250,11 @@ test('Membership: a node that was told to stop is leaving, then left', async () 
   expect(performance.now() - startMs).toBeLessThan(1_000)
   await vi.advanceTimersByTimeAsync(1_000)
   expect(second.statuses).toEqual({ n1: 'left', n2: 'reachable' })
-  // Its requests in flight are not ended.
+  // In-flight requests to the node are not aborted.
   expect(second.gone).toEqual([])
 })
 
-test('Membership: a node that leaves waits a second for peers that do not answer', async () => {
+test('Membership: a leaving node waits one second for unresponsive peers', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(second.address)
   const startMs = performance.now()
@@ -263,7 +263,7 @@ test('Membership: a node that leaves waits a second for peers that do not answer
   expect(performance.now() - startMs).toBeLessThan(1_500)
 })
 
-test('Membership: a node is reported gone when unreachable, and again when forgotten', async () => {
+test('Membership: reports a peer as gone when it becomes unreachable, and again when it expires', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(first.address)
   await vi.advanceTimersByTimeAsync(15_000)
@@ -272,7 +272,7 @@ test('Membership: a node is reported gone when unreachable, and again when forgo
   expect([second.statuses['n1'], second.gone]).toEqual([undefined, ['n1', 'n1']])
 })
 
-test('Membership: a node that is reachable again is reported as open for tunnels', async () => {
+test('Membership: reports a peer as ready for tunnels when it becomes reachable again', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(first.address)
   await vi.advanceTimersByTimeAsync(15_000)
@@ -281,7 +281,7 @@ test('Membership: a node that is reachable again is reported as open for tunnels
   expect([second.statuses['n1'], second.opened]).toEqual(['reachable', 1])
 })
 
-test('Membership: an isolated node becomes unreachable, and notices that first', async () => {
+test('Membership: an isolated node detects its isolation before peers mark it unreachable', async () => {
   const { network, first, second } = await twoMembers()
   network.isolated.add(first.address)
   await vi.advanceTimersByTimeAsync(3_500)
@@ -300,7 +300,7 @@ test('Membership: an isolated node becomes unreachable, and notices that first',
   ])
 })
 
-test('Membership: the last survivor is not isolated, even if it was', async () => {
+test('Membership: the last surviving node is not isolated, even if it was before', async () => {
   const { network, first, second } = await twoMembers()
   network.isolated.add(first.address)
   await vi.advanceTimersByTimeAsync(10_000)
@@ -309,7 +309,7 @@ test('Membership: the last survivor is not isolated, even if it was', async () =
   expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([false, false])
 })
 
-test('Membership: if UDP fails for all nodes, none of them is isolated', async () => {
+test('Membership: no node is isolated if UDP fails across the whole cluster', async () => {
   const { network, first, second } = await twoMembers()
   network.passesStreams = true
   network.isolated.add(first.address).add(second.address)
@@ -317,7 +317,7 @@ test('Membership: if UDP fails for all nodes, none of them is isolated', async (
   expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([false, false])
 })
 
-test('Membership: a node that is killed after it announced its leave has left', async () => {
+test('Membership: a node that is killed after announcing its shutdown is reported as left', async () => {
   const { network, first, second } = await twoMembers()
   first.membership.tellLeaving()
   await vi.advanceTimersByTimeAsync(1_000)
@@ -327,7 +327,7 @@ test('Membership: a node that is killed after it announced its leave has left', 
   expect(Object.fromEntries(counts)).toEqual({ active: 1, unreachable: 0, left: 1 })
 })
 
-test('Membership: a node that failed to start has nothing to leave', () => {
+test('Membership: leaving is a no-op for a node that failed to start', () => {
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   const membership = new Membership({
     nodeId: 'n1',

@@ -31,14 +31,17 @@ import { SyncTally, runSync } from './sync-stream.ts'
 
 const UNINFORMED: Fault = {
   code: 'uninformed',
-  text: 'the node serves without the records of the cluster, so it may admit revoked tokens',
-  remedy: 'make each address of cluster.join answer, or remove it; the log names the silent ones',
+  text: "the node is serving without having synced the cluster's records, so it may accept " +
+    'revoked tokens',
+  remedy: 'make every address in cluster.join reachable, or remove it; the log lists those that do ' +
+    'not respond',
 }
 
 const ISOLATED: Fault = {
   code: 'isolated',
-  text: 'other nodes live, but no datagram reaches the gossip port, so the node is not ready',
-  remedy: 'open the gossip port for UDP between the nodes',
+  text: 'the node is not ready because other nodes are alive but no UDP datagrams reach its ' +
+    'gossip port',
+  remedy: 'allow UDP traffic to the gossip port between the nodes',
 }
 
 interface MembershipOptions extends MembershipEventsOptions {
@@ -46,11 +49,11 @@ interface MembershipOptions extends MembershipEventsOptions {
   readonly config: ClusterConfig
   readonly port: Pick<GossipPort, 'send' | 'dial'>
   readonly logger: Logger
-  /** Merges the records of another node; undefined where the nodes share none. */
+  /** Pulls and merges another node's records. Undefined if records are not replicated. */
   readonly catchUp?: ((nodeId: string) => Promise<void>) | undefined
-  /** Whether the node must get its records from other nodes. `start` asks this once. */
+  /** Whether the node must fetch its records from peers. Called once, by `start`. */
   readonly needsRecords?: () => boolean
-  /** Called with each event of another node, after the routing table has been updated. */
+  /** Called for each peer event, after the routing table has been updated. */
   readonly changed?: ((event: PeerEvent) => void) | undefined
 }
 
@@ -60,25 +63,25 @@ export type Announcer = Pick<
   'advertise' | 'withdraw' | 'advertiseEndpoint' | 'advertiseHost'
 >
 
-/** How many peers should confirm that this node leaves, and how long it waits for them. */
+/** How many peers should acknowledge a leave notice, and how long to wait for them. */
 const LEAVE_ACKS = 3
 const LEAVE_MS = 1_000
-/** An address that does not answer a survey within this time counts as silent. */
+/** An address that does not answer a probe within this timeout is reported as `silent`. */
 const SURVEY_MS = 5_000
 
-/** The parts that exist from `start` on, when the address of this node is known. */
+/** The components created by `start`, once the local address is known. */
 interface Started {
   readonly gossiper: Gossiper
   readonly join: ClusterJoin
 }
 
 /**
- * This node's membership in the cluster. It connects the gossip core to a clock and to the gossip
- * port, and feeds the core's events to the routing table.
+ * Manages the local node's cluster membership. It connects the gossip core to a clock and the
+ * gossip port, and feeds the core's events into the routing table.
  *
- * The view of the cluster is eventually consistent. A node that crashes stays reachable in the
- * table until the failure detector notices, so relays to it can fail meanwhile. In a partition,
- * each side sees the other as unreachable and keeps serving with its own nodes.
+ * The cluster view is eventually consistent. A crashed node stays marked as reachable until the
+ * failure detector notices, so relays to it can fail in the meantime. During a partition, each side
+ * sees the other as unreachable and keeps serving with its own nodes.
  */
 export class Membership implements GossipHost {
   readonly syncs = new SyncTally()
@@ -96,22 +99,24 @@ export class Membership implements GossipHost {
     this.events = new MembershipEvents(options)
   }
 
-  /** Resolves when this node has left the cluster because an older node has its id. */
+  /** Resolves when the local node has left the cluster because an older node has the same ID. */
   get displaced(): Promise<Error> {
     return this.idConflicts.displaced
   }
 
-  /** The gossip core; undefined before `start`. */
+  /** The gossip core, or undefined before `start`. */
   get core(): Gossiper | undefined {
     return this.started?.gossiper
   }
 
-  /** Whether this node receives no datagrams although other nodes are alive (isolation.ts). */
+  /**
+   * Whether this node receives no datagrams although other nodes are alive (see IsolationDetector).
+   */
   get isIsolated(): boolean {
     return this.isolation.isIsolated(performance.now())
   }
 
-  /** Whether this node began to serve without the state of the cluster, and still lacks it. */
+  /** Whether this node started serving without the cluster's state and has not caught up yet. */
   get isUnsynced(): boolean {
     return this.started?.join.isUnsynced === true
   }
@@ -120,12 +125,12 @@ export class Membership implements GossipHost {
     return [...(this.isUnsynced ? [UNINFORMED] : []), ...(this.isIsolated ? [ISOLATED] : [])]
   }
 
-  /** Whether this node has reason to think that there are nodes which it has never heard. */
+  /** Whether there may be nodes in the cluster that this node has never heard from. */
   get mayMissNodes(): boolean {
     return this.isIsolated || this.started?.join.mayMissNodes === true
   }
 
-  /** Begins to gossip. A join address without a port gets the port of the advertised address. */
+  /** Starts gossiping. Join addresses without a port default to the advertised port. */
   start(place: GossipPlace): void {
     const { config, table, logger } = this.options
     const address = formatHostPort(place.advertised)
@@ -153,16 +158,16 @@ export class Membership implements GossipHost {
     this.schedule()
   }
 
-  /** Resolves when this node may serve. Rejects with a JoinError (`ClusterJoin.wait`). */
+  /** Resolves when this node may serve. Rejects with a JoinError (see `ClusterJoin.wait`). */
   async join(): Promise<void> {
     const { join, gossiper } = this.running
     if (this.options.config.join.length === 0) return join.cancel()
     await join.wait()
-    // If no other node has answered, the node now claims its id without a confirmation.
+    // If no other node has responded, claim the node ID without confirmation.
     gossiper.beginAlone()
   }
 
-  /** Sets one of this node's keys, in its own routing table and in gossip. */
+  /** Sets one of this node's keys in both the local routing table and gossip. */
   advertise(key: string, value: string): void {
     this.options.table.upserted(this.options.nodeId, key, value, performance.now())
     this.running.gossiper.upsertLocal(key, value)
@@ -174,7 +179,7 @@ export class Membership implements GossipHost {
     this.running.gossiper.deleteLocal(key)
   }
 
-  /** Tells the other nodes how many upstreams an endpoint has here. */
+  /** Advertises the local upstream count for an endpoint. */
   advertiseEndpoint(routeKey: RouteKey, upstreamCount: number): void {
     const { nodeId, table, logger } = this.options
     const key = endpointKey(routeKey)
@@ -184,24 +189,26 @@ export class Membership implements GossipHost {
     if (!isAdvertised) logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
   }
 
-  /** Tells the other nodes which endpoint has claimed a host name here; undefined releases it. */
+  /**
+   * Advertises which endpoint claims a hostname on this node. Pass undefined to release the claim.
+   */
   advertiseHost(host: string, routeKey: RouteKey | undefined): void {
     if (routeKey === undefined) this.withdraw(hostKey(host))
     else this.advertise(hostKey(host), routeKey)
   }
 
-  /** Tells the other nodes that this node is draining and accepts no more upstreams. */
+  /** Advertises that this node is draining and accepts no new upstreams. */
   tellLeaving(): void {
     // A node that failed to start has published nothing, so it has nothing to announce.
     if (this.started !== undefined) this.advertise(LEAVING_KEY, 'true')
   }
 
-  /** Undoes `tellLeaving`. */
+  /** Reverts `announceDraining`. */
   tellStaying(): void {
     this.advertise(LEAVING_KEY, 'false')
   }
 
-  /** Leaves the cluster. Resolves when enough peers have confirmed that, or after a second. */
+  /** Leaves the cluster. Resolves once enough peers have acknowledged, or after one second. */
   async leave(): Promise<void> {
     const { join, gossiper } = this.running
     join.cancel()
@@ -212,17 +219,17 @@ export class Membership implements GossipHost {
     clearTimeout(this.timer)
   }
 
-  /** The gossip addresses of the other nodes that this one knows. */
+  /** Yields the gossip addresses of all known peers. */
   *peerAddresses(): Generator<string> {
     for (const { address } of this.core?.cluster.peers() ?? []) yield address
   }
 
-  /** Handles a datagram from any sender. */
+  /** Handles a datagram, which may come from an untrusted source. */
   packet(from: string, bytes: Uint8Array): void {
     this.core?.receivePacket(from, bytes, performance.now())
   }
 
-  /** Answers a reconciliation that another node has opened. */
+  /** Serves a gossip sync that a peer has opened. */
   syncAsked(socket: Socket): void {
     this.runSync(socket)
   }
@@ -265,7 +272,7 @@ export class Membership implements GossipHost {
   }
 
   private get running(): Started {
-    assert(this.started !== undefined, 'membership was started')
+    assert(this.started !== undefined, 'membership must be started first')
     return this.started
   }
 
@@ -305,7 +312,9 @@ export class Membership implements GossipHost {
     })
   }
 
-  /** Asks the node at an address, over TCP, who it is and which nodes it knows. Never rejects. */
+  /**
+   * Probes an address over TCP for the node's identity and the nodes that it knows. Never rejects.
+   */
   private async survey(address: string): Promise<Survey | 'refused' | 'silent'> {
     return new Promise((resolve) => {
       const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
@@ -384,7 +393,10 @@ export class Membership implements GossipHost {
 
 const RANDOM_RANGE = 2 ** 47
 
-/** Gossip derives its address proofs from these numbers, so they must not be predictable. */
+/**
+ * Returns a cryptographically secure random number. Gossip derives its address proof key from
+ * these.
+ */
 function secureRandom(): number {
   return randomInt(RANDOM_RANGE) / RANDOM_RANGE
 }

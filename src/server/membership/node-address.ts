@@ -2,19 +2,22 @@ import { isIP } from 'node:net'
 import { assert } from '../../std/assert.ts'
 import { parseHostPort, type HostPort } from '../../std/host-port.ts'
 
-/** Splits a gossip address. Its host is an IP address: names from the wire are never resolved. */
+/**
+ * Parses a gossip address. The host is always an IP: hostnames received from peers are never
+ * resolved.
+ */
 export function parseNodeAddress(address: string): HostPort {
   const hostPort = parseHostPort(address)
-  assert(hostPort !== undefined, 'addresses of nodes are checked when they are decoded')
+  assert(hostPort !== undefined, 'node addresses must have been validated when decoded')
   return hostPort
 }
 
-/** Whether a port that is bound to this host listens on all addresses. */
+/** Whether the host is a wildcard bind address, which listens on all interfaces. */
 export function isAnyAddress(host: string): boolean {
   return host === '' || host === '0.0.0.0' || host === '::'
 }
 
-/** Whether a port that is bound to `bound` can use the IP family of `host`. */
+/** Whether a socket bound to `bound` supports the IP family of `host`. */
 export function takesFamilyOf(bound: string, host: string): boolean {
   return bound === '::' || isIP(bound) === 0 || isIP(bound) === isIP(host)
 }

@@ -11,9 +11,9 @@ import { NodeVisits } from './node-visits.ts'
 const ADDRESS = '10.0.0.2:8003'
 const SERVING = { [RECORDS_KEY]: 'digest 1', [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }
 
-/** This node, and the node `n2`, of which gossip has brought these keys. */
+/** Sets up the local node and a peer `n2` that has gossiped these keys. */
 class Scene {
-  /** What the process at the address says of itself. */
+  /** The probe response of the process at the address. */
   sender: DigestEntry = {
     id: 'n2',
     generation: 5,
@@ -52,41 +52,41 @@ class Scene {
   }
 }
 
-test('NodeVisits: a node serves when it has published its proxy address', async () => {
+test('InitialSync: treats a peer as serving once it has published its proxy address', async () => {
   expect(await new Scene(SERVING).visit()).toBe('serving')
   expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
 })
 
-test('NodeVisits: a node that starts to serve during the pull counts as merged', async () => {
+test('InitialSync: returns merged for a peer that starts serving during the pull', async () => {
   const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
   scene.catchUp = async () => scene.table.upserted('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('NodeVisits: a serving node that shares no records counts as merged', async () => {
+test('InitialSync: returns merged for a serving peer that does not replicate records', async () => {
   expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
 })
 
-test('NodeVisits: for an unsynced node, a younger one counts as merged', async () => {
+test('InitialSync: an unsynced node gets merged from a peer that started after it', async () => {
   const scene = new Scene(SERVING)
   scene.table.upserted('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('NodeVisits: the keys of the node, and of all that it knows, have to arrive', async () => {
+test('InitialSync: waits for the gossip keys of the peer and of every node that it knows', async () => {
   const [behind, unaware] = [new Scene(SERVING), new Scene(SERVING)]
   behind.sender = { ...behind.sender, version: 2 }
   unaware.others = [{ ...unaware.sender, id: 'n3' }]
   expect([await behind.visit(), await unaware.visit()]).toEqual(['pending', 'pending'])
 })
 
-test('NodeVisits: records that were not fetched are pending', async () => {
+test('InitialSync: returns pending if the records could not be fetched', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => Promise.reject(new Error('timeout'))
   expect(await scene.visit()).toBe('pending')
 })
 
-test('NodeVisits: a restart during the pull leaves the visit pending', async () => {
+test('InitialSync: returns pending if the peer restarts during the pull', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => {
     scene.sender = { ...scene.sender, generation: 6 }

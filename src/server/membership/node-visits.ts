@@ -4,44 +4,48 @@ import type { Survey } from '../../gossip/survey.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Finding } from './readiness.ts'
 
-/** How often, and how many times, a visit checks whether gossip has delivered a node's state. */
+/** The interval and maximum number of checks for whether gossip has delivered a node's state. */
 const CHECK_MS = 10
 const CHECKS_MAX = 200
 
 interface NodeVisitsOptions {
   readonly cluster: ClusterState
   readonly table: Pick<ClusterTable, 'node' | 'localNode'>
-  /** Asks the node at an address who it is and which nodes it knows. Never rejects. */
+  /** Probes an address for the node's identity and the nodes that it knows. Never rejects. */
   readonly survey: (address: string) => Promise<Survey | 'refused' | 'silent'>
-  /** Merges the records of a node; undefined where the nodes share none. */
+  /** Pulls and merges a node's records. Undefined if records are not replicated. */
   readonly catchUp: ((nodeId: string) => Promise<void>) | undefined
   readonly sleep: (delayMs: number) => Promise<void>
 }
 
 /**
- * Copies the cluster's state from other nodes to a starting node. One such attempt is a *visit*,
- * and its result is a Finding, from which Readiness decides whether the node may serve.
+ * Copies the cluster's state from peers to a starting node. Each attempt yields a SyncResult, which
+ * Readiness uses to decide whether the node may serve.
  *
- *     1. Survey the address: which process is there, and which versions of which nodes has it?
- *     2. Wait until gossip has delivered all those versions, and with them the endpoints.
- *     3. Note whether the process is serving, which it is once it has published a proxy address.
- *     4. Pull its records.
- *     5. Repeat 1 and 2, and check that the same process answers.
+ *     1. Probe the address to learn which process is there and which node versions it has.
+ *     2. Wait until gossip has delivered all those versions, which include the endpoints.
+ *     3. Check whether the peer is serving, meaning that it has published a proxy address.
+ *     4. Pull the peer's records.
+ *     5. Repeat steps 1 and 2, and check that the same process answers.
  *
- * Step 3 comes before step 4, because records that a node sent while it was still starting may be
- * incomplete. Step 5 guards against a restart: gossip shows a crashed node as serving for some
- * seconds, while a new process with the same id already answers the pull, perhaps with no records.
+ * Step 3 must precede step 4, because records sent by a node that is still starting may be
+ * incomplete. Step 5 guards against a restart: gossip shows a crashed node as serving for a few
+ * seconds, while a new process with the same ID may already answer the pull, possibly with no
+ * records.
  */
 export class NodeVisits {
   private readonly options: NodeVisitsOptions
-  /** Records are pulled from one node at a time, so that the next sends only what is missing. */
+  /**
+   * Records are pulled from one node at a time, so that each later node sends only what is still
+   * missing.
+   */
   private readonly pulls = new SerialQueue()
 
   constructor(options: NodeVisitsOptions) {
     this.options = options
   }
 
-  /** Visits one address. Never rejects: a failure is a finding too. */
+  /** Attempts to sync from one address. Never rejects: failures are returned as results. */
   async visit(address: string): Promise<Finding> {
     const { cluster, table, survey, catchUp } = this.options
     const first = await survey(address)
@@ -50,15 +54,16 @@ export class NodeVisits {
     if (id === cluster.self.id) {
       return generation === cluster.self.digestEntry().generation ? 'own' : 'pending'
     }
-    // The node has not claimed its id yet. So it has no endpoints, and it cannot be called yet for
-    // the records that it may have on its disk.
+    // The peer has not claimed its ID yet. It therefore has no endpoints, and any records on its
+    // disk cannot be fetched over RPC yet.
     if (generation === 0) return catchUp === undefined ? 'merged' : 'pending'
     const node = (await this.awaitGossip(first)) ? table.node(id) : undefined
     if (node === undefined) return 'pending'
     const finding =
       node.proxyAddress === '' || this.mayHaveCopiedThisNode(generation) ? 'merged' : 'serving'
     if (catchUp === undefined) return finding
-    // A node of 0.1.0 holds no records, so it cannot vouch for those of the cluster.
+    // A 0.1.0 node holds no records, so syncing from it does not prove that we have the cluster's
+    // records.
     if (node.records === '') return 'merged'
     try {
       await this.pulls.run(async () => catchUp(id))
@@ -72,15 +77,18 @@ export class NodeVisits {
   }
 
   /**
-   * Whether this node already serves, unsynced, and the other process started later. That process
-   * may have copied its state from this node, so it proves nothing about the cluster's state.
+   * Whether the local node is already serving (unsynced) and the peer started later. The peer may
+   * then have copied its state from the local node, so it proves nothing about the cluster's state.
    */
   private mayHaveCopiedThisNode(generation: number): boolean {
     const { cluster, table } = this.options
     return table.localNode.proxyAddress !== '' && generation > cluster.self.generation
   }
 
-  /** Resolves with whether gossip delivers the sender and all surveyed versions in time. */
+  /**
+   * Waits for gossip to deliver the peer and all the versions it reported. Resolves with false on
+   * timeout.
+   */
   private async awaitGossip({ sender, nodes }: Survey): Promise<boolean> {
     const { cluster, sleep } = this.options
     for (let i = 0; i < CHECKS_MAX; i++) {

@@ -7,20 +7,20 @@ const everyAddress = new OwnAddresses(
 )
 
 test.each([
-  ['an address of the host', '10.0.0.1:8003', true],
+  ['a host address', '10.0.0.1:8003', true],
   ['a loopback address', '127.0.0.1:8003', true],
   ['another loopback address', '127.1.2.3:8003', true],
-  ['an IPv6 address of the host, written in full', '[fe80:0:0:0:0:0:0:1]:8003', true],
+  ['an uncompressed IPv6 host address', '[fe80:0:0:0:0:0:0:1]:8003', true],
   ['the advertised address', '192.0.2.1:30003', true],
   ['the advertised host at another port', '192.0.2.1:8003', false],
-  ['an address of the host at another port', '10.0.0.1:8004', false],
+  ['a host address on another port', '10.0.0.1:8004', false],
   ['an address of another host', '10.0.0.2:8003', false],
-])('OwnAddresses: of a node that listens everywhere, %s: %s is its own: %s', (...row) => {
+])('LocalAddresses: with a wildcard bind address, %s (%s) is local: %s', (...row) => {
   const [, address, isOwn] = row
   expect(everyAddress.includes(address)).toBe(isOwn)
 })
 
-test('OwnAddresses: of a node that listens on one address, only that one is its own', () => {
+test('LocalAddresses: with a specific bind address, only that address is local', () => {
   const place = { host: '127.0.0.1', port: 8003 }
   const own = new OwnAddresses({ bound: place, advertised: place }, ['10.0.0.1'])
   const asked = ['127.0.0.1:8003', '127.0.0.2:8003', '10.0.0.1:8003']
@@ -34,7 +34,7 @@ test.each([
   ['::', 'fd00::1', ['10.0.0.2'], ['10.0.0.2']],
   ['0.0.0.0', '10.0.0.1', ['fd00::2'], []],
   ['::1', '::1', ['10.0.0.2'], []],
-])('OwnAddresses: bound to "%s" and known as %s, of %j it contacts %j', (...row) => {
+])('LocalAddresses: when bound to "%s" and advertised as %s, filters %j to %j', (...row) => {
   const [bound, advertised, found, usable] = row
   const at = (host: string) => ({ host, port: 8003 })
   const own = new OwnAddresses({ bound: at(bound), advertised: at(advertised) })

@@ -7,18 +7,18 @@ import { isAnyAddress, takesFamilyOf } from './node-address.ts'
 /** Loopback addresses, and those that mean "this host" (RFC 6890 §2.2.2). */
 const LOOPBACK = ['127.0.0.0/8', '0.0.0.0', '::1', '::']
 
-/** Where the gossip port of this node is. */
+/** The bind and advertise addresses of the local gossip port. */
 export interface GossipPlace {
-  /** The address that it listens on; '' means every address of the host. */
+  /** The listen address. An empty host means all interfaces. */
   readonly bound: HostPort
-  /** The address that other nodes are told. */
+  /** The address advertised to other nodes. */
   readonly advertised: HostPort
 }
 
 /**
- * Recognises the addresses that lead to this node's own gossip port, so that it does not try to
- * join itself. It cannot recognise an address that a NAT or a load balancer maps back to this node.
- * Gossip detects those (`reflected` in gossip/events.ts).
+ * Recognizes addresses that refer to the local gossip port, so that the node does not try to join
+ * itself. It cannot recognize an address that NAT or a load balancer maps back to this node. Gossip
+ * detects those (see the `reflected` event in gossip/events.ts).
  */
 export class OwnAddresses {
   private readonly place: GossipPlace
@@ -39,9 +39,9 @@ export class OwnAddresses {
   }
 
   /**
-   * Selects which addresses of one join name to contact: those of the advertised IP family if there
-   * are any, or else all that the port can reach. A name with both families lists each node twice,
-   * and a firewall may drop the family that the nodes do not advertise.
+   * Selects which resolved addresses of a join hostname to contact: those in the advertised IP
+   * family if there are any, otherwise all that the port can reach. A dual-stack hostname lists
+   * each node twice, and a firewall may drop the family that the nodes do not advertise.
    */
   usable(found: readonly HostPort[]): readonly HostPort[] {
     const { bound, advertised } = this.place

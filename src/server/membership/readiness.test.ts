@@ -11,7 +11,7 @@ function failure(code: string): Error {
   return Object.assign(new Error(`getaddrinfo ${code}`), { code })
 }
 
-/** The name `a` was resolved to `found` at 100 ms. */
+/** Creates a Readiness in which the hostname `a` has resolved to `found` at 100 ms. */
 function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {}): Readiness {
   const usual = {
     join: ['a'],
@@ -24,7 +24,7 @@ function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {
   return readiness
 }
 
-test('Readiness: the state of one serving node is enough', () => {
+test('Readiness: syncing from one serving node is sufficient', () => {
   const readiness = readinessOf([OTHER, THIRD])
   readiness.met(OTHER.address)
   expect(readiness.decide(200)).toEqual(WAIT)
@@ -32,7 +32,7 @@ test('Readiness: the state of one serving node is enough', () => {
   expect(readiness.decide(200)).toEqual({ kind: 'synced' })
 })
 
-test('Readiness: another starting node is not enough while an address is silent', () => {
+test('Readiness: syncing from another starting node is not sufficient while an address is unresponsive', () => {
   const readiness = readinessOf([OWN, OTHER, THIRD])
   readiness.visited(OTHER.address, 'merged')
   expect(readiness.toVisit).toEqual([THIRD.address])
@@ -49,7 +49,7 @@ test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with
   expect(readiness.decide(200)).toEqual({ kind: 'cold' })
 })
 
-test('Readiness: a failing resolver may hide serving nodes', () => {
+test('Readiness: a DNS failure is not treated as an empty cluster', () => {
   const [shared, unshared] = [true, false].map((needsRecords) => {
     const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords })
     readiness.failed('b', failure('EAI_AGAIN'), 500)
@@ -58,7 +58,7 @@ test('Readiness: a failing resolver may hide serving nodes', () => {
   expect([shared, unshared]).toEqual([WAIT, { kind: 'wait', untilMs: 1_500 }])
 })
 
-test('Readiness: a node that gossip reports is visited, even at an address that refused', () => {
+test('Readiness: syncs from a node discovered by gossip, even at an address that refused a connection', () => {
   const readiness = readinessOf([OWN, OTHER])
   readiness.visited(OTHER.address, 'refused')
   readiness.met(OTHER.address)
@@ -66,7 +66,7 @@ test('Readiness: a node that gossip reports is visited, even at an address that 
   expect(readiness.toVisit).toEqual([OTHER.address, THIRD.address])
 })
 
-test('Readiness: with abortIfJoinFails, a node that is not in its list has to meet another', () => {
+test('Readiness: with abortIfJoinFails, a node that is not in its own join list must find a peer', () => {
   const [must, may] = [true, false].map((abortIfJoinFails) => {
     const readiness = readinessOf([OTHER], { abortIfJoinFails, join: ['a', 'b'] })
     readiness.failed('b', failure('ENOTFOUND'), 100)
@@ -77,7 +77,7 @@ test('Readiness: with abortIfJoinFails, a node that is not in its list has to me
   expect(may).toEqual(['cold', 'cold'])
 })
 
-test('Readiness: without records it waits 1 s for silent addresses, longer for endpoints', () => {
+test('Readiness: without records, waits 1 s for unresponsive addresses and longer for pending endpoints', () => {
   const readiness = readinessOf([OWN, OTHER], { needsRecords: false })
   expect(readiness.decide(1_099)).toEqual({ kind: 'wait', untilMs: 1_100 })
   expect(readiness.decide(1_100)).toEqual({ kind: 'unanswered' })
@@ -85,19 +85,19 @@ test('Readiness: without records it waits 1 s for silent addresses, longer for e
   expect(readiness.decide(1_100)).toEqual(WAIT)
 })
 
-test('Readiness: without records it waits a limited time for a slow look-up', () => {
+test('Readiness: without records, waits a limited time for a slow DNS lookup', () => {
   const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords: false })
   expect(readiness.decide(200)).toEqual({ kind: 'wait', untilMs: 6_000 })
 })
 
-test('Readiness: an address that leads back to this node is its own', () => {
+test('Readiness: treats an address that loops back to the node as local', () => {
   const readiness = readinessOf([OTHER])
   readiness.visited(OTHER.address, 'own')
   readiness.visited(OTHER.address, 'silent')
   expect([readiness.isAlone, readiness.decide(200).kind]).toEqual([true, 'cold'])
 })
 
-test('Readiness: addresses that were tried are shown with their outcomes', () => {
+test('Readiness: formats the attempted addresses with their results', () => {
   const readiness = readinessOf([OWN, OTHER], { join: ['a', 'b', 'c'] })
   readiness.failed('b', failure('ENOTFOUND'), 20)
   expect(readiness.tried()).toBe(

@@ -1,39 +1,47 @@
 import { formatDuration } from '../../std/duration.ts'
 import { errorCode } from '../../std/errors.ts'
 
-/** How long a node that needs no records waits for silent addresses, after the look-ups. */
+/**
+ * How long a node that needs no records waits for unresponsive addresses, once DNS lookups are
+ * done.
+ */
 const ANSWER_MS = 1_000
-/** How long such a node waits for the look-ups before that time begins anyway. */
+/**
+ * How long a node that needs no records waits for DNS lookups before starting that timeout anyway.
+ */
 const LOOKUP_MS = 5_000
 
-/** The system's codes for a name that does not exist, or has no addresses. */
+/** DNS error codes for a name that does not exist or has no addresses. */
 const NOTHING_FOUND: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
 
 /**
- * What a visit can find at an address. `text` is for the log. A finding is final if another visit
- * could add nothing.
+ * The possible results of a sync attempt. `text` is used in logs. A result is final if retrying
+ * could not add anything.
  */
 const FINDINGS = {
   own: { text: 'this node', isFinal: true },
   refused: { text: 'connection refused', isFinal: true },
   silent: { text: 'no answer', isFinal: false },
-  /** A node is there, but its records or endpoints have not arrived here yet. */
+  /** A node is at the address, but its records or endpoints have not arrived yet. */
   pending: { text: 'its state has not arrived', isFinal: false },
-  /** This node has copied a state that may be incomplete, such as that of a starting node. */
+  /**
+   * The peer's state was copied but may be incomplete, for example because the peer is still
+   * starting.
+   */
   merged: { text: 'merged', isFinal: true },
-  /** This node has copied the state of a node that was serving. */
+  /** The state was copied from a peer that is serving. */
   serving: { text: 'serving', isFinal: true },
 } as const
 
 export type Finding = keyof typeof FINDINGS
 
-/** An address that a join address was resolved to. */
+/** An IP address and port that a join address resolved to. */
 export interface FoundAddress {
   readonly address: string
   readonly isOwn: boolean
 }
 
-/** The outcome of looking up one entry of the list of nodes to join. */
+/** The DNS lookup status of one entry in the join list. */
 type LookUp =
   | { readonly kind: 'pending' }
   | { readonly kind: 'found'; readonly addresses: readonly string[] }
@@ -43,7 +51,7 @@ export interface ReadinessConfig {
   readonly join: readonly string[]
   readonly joinTimeoutMs: number
   readonly abortIfJoinFails: boolean
-  /** Whether the node must get its records from other nodes (`RecordStore.needsPeers`). */
+  /** Whether the node must fetch its records from peers (see `RecordStore.needsPeers`). */
   readonly needsRecords: boolean
 }
 
@@ -52,23 +60,23 @@ export type StartVerdict =
   | { readonly kind: 'synced' | 'cold' | 'unanswered' | 'unsynced' | 'fail' }
 
 /**
- * Decides when a starting node may serve. It gets facts and `nowMs`, and has no clock or socket.
+ * Decides when a starting node may serve. It is a pure state machine, with no clock or sockets.
  *
- * A node that served too early would lack the cluster's endpoints and records, and could admit a
- * revoked token. A node that always waited for a serving peer could never start a cluster. The
- * verdicts, in the order in which they are checked:
+ * A node that served too early would be missing the cluster's endpoints and records, and could
+ * accept a revoked token. A node that always waited for a serving peer could never bootstrap a
+ * cluster. The verdicts, in the order in which they are checked:
  *
- *     synced       it has copied the state of a serving node
- *     fail         it had to meet another node, and met none before the join timeout
- *     cold         no address can hide a serving node: each is its own, refuses, or is merged
- *     unsynced     the join timeout is over, and records or endpoints may still be missing
- *     unanswered   it needs no records, and the remaining addresses were silent for 1 s
+ *     synced       the state was copied from a serving peer
+ *     fail         the node had to find a peer, and found none before the join timeout
+ *     cold         no serving node can exist: every address is local, refused, or merged
+ *     unsynced     the join timeout expired, and records or endpoints may still be missing
+ *     unanswered   no records are needed, and the remaining addresses did not respond for 1 s
  *
- * Silence is never taken for an empty cluster if records are needed, because a partition looks the
- * same. Even `synced` promises only what that one peer held.
+ * If records are needed, a lack of responses is never taken to mean that the cluster is empty,
+ * because a partition looks the same. Even `synced` guarantees only the state that one peer held.
  *
- * A node that finds itself in the join list may be the first of its cluster. One that does not is
- * meant to join others, so with `abortIfJoinFails` it has to meet one.
+ * A node that finds itself in the join list may be the first node of its cluster. Any other node is
+ * expected to join existing nodes, so with `abortIfJoinFails` it must find one.
  */
 export class Readiness {
   readonly deadlineMs: number
@@ -76,9 +84,9 @@ export class Readiness {
   private readonly startedMs: number
   private readonly lookUps: Map<string, LookUp>
   private readonly findings = new Map<string, Finding>()
-  /** The gossip addresses of the nodes that gossip has reported. They count like join addresses. */
+  /** The addresses of peers discovered through gossip. They are treated like join addresses. */
   private readonly peers = new Set<string>()
-  /** When every join address had been looked up once, successfully or not. */
+  /** When the first lookup of every join address had completed, successfully or not. */
   private completeMs: number | undefined
 
   constructor(config: ReadinessConfig, nowMs: number) {
@@ -88,21 +96,26 @@ export class Readiness {
     this.lookUps = new Map(config.join.map((joinAddress) => [joinAddress, { kind: 'pending' }]))
   }
 
-  /** Notes the addresses that an entry of the join list resolved to. */
+  /** Records the addresses that a join list entry resolved to. */
   found(joinAddress: string, found: readonly FoundAddress[], nowMs: number): void {
     this.lookUps.set(joinAddress, { kind: 'found', addresses: found.map(({ address }) => address) })
     for (const { address, isOwn } of found) if (isOwn) this.visited(address, 'own')
     this.noteComplete(nowMs)
   }
 
-  /** Notes a failed look-up. Addresses from an earlier one stay, since nodes may still be there. */
+  /**
+   * Records a failed lookup. Addresses from an earlier lookup are kept, since nodes may still be
+   * there.
+   */
   failed(joinAddress: string, error: Error, nowMs: number): void {
     const failure = { kind: 'failed', code: errorCode(error), reason: error.message } as const
     if (this.lookUps.get(joinAddress)?.kind !== 'found') this.lookUps.set(joinAddress, failure)
     this.noteComplete(nowMs)
   }
 
-  /** Notes that gossip reports a new process at this address, which therefore needs a new visit. */
+  /**
+   * Records that gossip discovered a new process at this address, which therefore needs a new sync.
+   */
   met(address: string): void {
     this.peers.add(address)
     this.visited(address, 'pending')
@@ -110,18 +123,18 @@ export class Readiness {
 
   visited(address: string, finding: Finding): void {
     const known = this.findingAt(address)
-    // An address may lead to several nodes, as a Kubernetes Service does. Once it has led to this
-    // node, only a serving node behind it changes the finding.
+    // An address may front several nodes, as a Kubernetes Service does. Once it has led back to the
+    // local node, only a serving node behind it can change the result.
     if (known === 'serving' || (known === 'own' && finding !== 'serving')) return
     this.findings.set(address, finding)
   }
 
-  /** The addresses whose findings are not final. */
+  /** The addresses that do not have a final result yet. */
   get toVisit(): string[] {
     return this.addresses().filter((address) => !FINDINGS[this.findingAt(address)].isFinal)
   }
 
-  /** Whether addresses were found, and all of them lead to this node. */
+  /** Whether at least one address is known and all of them refer to the local node. */
   get isAlone(): boolean {
     const addresses = this.addresses()
     return addresses.length > 0 && addresses.every((address) => this.findingAt(address) === 'own')
@@ -131,7 +144,7 @@ export class Readiness {
     return this.peers.size > 0
   }
 
-  /** Whether the node cannot be the first of its cluster, and has met no other node. */
+  /** Whether the node has found no peer yet and cannot be the first node of its cluster. */
   get mustMeet(): boolean {
     return !this.hasMet && this.addresses().every((address) => this.findingAt(address) !== 'own')
   }
@@ -154,7 +167,7 @@ export class Readiness {
     return nowMs >= untilMs ? { kind: 'unanswered' } : { kind: 'wait', untilMs }
   }
 
-  /** Lists each address with its outcome for the log, as in `10.0.0.1:8003 (no answer)`. */
+  /** Formats each address with its result for the log, as in `10.0.0.1:8003 (no answer)`. */
   tried(): string {
     const names = [...this.lookUps].flatMap(([joinAddress, lookUp]) => {
       if (lookUp.kind === 'found') return []
@@ -168,7 +181,10 @@ export class Readiness {
     return formatDuration(Math.round(nowMs - this.startedMs))
   }
 
-  /** Whether every name has resolved or is known not to exist, so that none can hide a node. */
+  /**
+   * Whether every hostname has either resolved or is known not to exist, so no node can be
+   * undiscovered.
+   */
   private get areNamesResolved(): boolean {
     return [...this.lookUps.values()].every(
       (lookUp) =>

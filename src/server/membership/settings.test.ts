@@ -19,23 +19,23 @@ function secretFile(text: string): string {
   return file
 }
 
-test('cluster.secret: at least 32 bytes, as a value and in a file', () => {
+test('cluster.secret: requires at least 32 bytes, whether inline or from a file', () => {
   const [short, enough] = ['x'.repeat(31), 'x'.repeat(32)]
   expect(load('--cluster.secret', short)).toThrow(REFUSED)
   expect(load('--cluster.secret', enough)).not.toThrow()
   expect(load('--cluster.secret', '€'.repeat(11))).not.toThrow()
-  // The line break at the end of the file is no part of the secret.
+  // The file's trailing newline is not part of the secret.
   expect(load('--cluster.secret-file', secretFile(`${short}\n`))).toThrow(REFUSED)
   expect(load('--cluster.secret-file', secretFile(`${enough}\n`))).not.toThrow()
 })
 
-test('cluster.previous_secrets: at least 32 bytes each', () => {
+test('cluster.previous_secrets: requires at least 32 bytes for each secret', () => {
   const [short, enough] = ['x'.repeat(31), 'x'.repeat(32)]
   expect(load('--cluster.previous-secrets', `${enough},${short}`)).toThrow('has fewer than 32')
   expect(load('--cluster.previous-secrets', `${enough},${enough}`)).not.toThrow()
 })
 
-test('cluster.secret: none is allowed, but an empty flag is a mistake', () => {
+test('cluster.secret: is optional, but an empty flag is an error', () => {
   expect(load()).not.toThrow()
   expect(load('--cluster.secret=')).toThrow('is empty')
 })

@@ -6,7 +6,7 @@ import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, sharedSecret, text } from '../../config/schema/text-fields.ts'
 import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 
-/** As long as the keys that are derived from it. Whoever guesses the secret can act as a node. */
+/** Matches the length of the derived keys. Anyone who guesses the secret can act as a node. */
 const SECRET_BYTES_MIN = 32
 
 function secretMistake(value: SecretText): string | undefined {
@@ -14,16 +14,16 @@ function secretMistake(value: SecretText): string | undefined {
   return isShort ? `secret has fewer than ${SECRET_BYTES_MIN} bytes` : undefined
 }
 
-const SECRET_ALLOWED = `at least ${SECRET_BYTES_MIN} bytes, as of openssl rand -hex 32`
+const SECRET_ALLOWED = `at least ${SECRET_BYTES_MIN} bytes, such as the output of openssl rand -hex 32`
 
 const JOIN_ALLOWED = 'a host or host:port, as in piko.internal or 10.0.0.1:8003'
 
 function joinMistake(node: string): string | undefined {
-  if (node.includes('://')) return 'join takes no URL; leave out the scheme and the path'
+  if (node.includes('://')) return 'join does not accept a URL; omit the scheme and the path'
   const host = parseHostPort(node)?.host ?? node
   return isIP(host) !== 0 || isIpAddress(host) || !/[\s/:@,]/.test(host)
     ? undefined
-    : 'join has what is not an address'
+    : 'join contains an invalid address'
 }
 
 export const clusterSection = section(
@@ -31,39 +31,40 @@ export const clusterSection = section(
     nodeId: text({
       ifEmpty: 'harmless',
       basic: true,
-      help: 'Name of the node, unique in the cluster. Random when empty.',
+      help: 'Node ID, which must be unique in the cluster. Generated randomly if empty.',
     }),
     nodeIdPrefix: text({
       ifEmpty: 'harmless',
-      help: 'Put in front of a random node id, such as the name of the host.',
+      help: 'Prefix for the randomly generated node ID, such as the hostname.',
     }),
     join: list({
       ifEmpty: 'harmless',
       of: text({ ifEmpty: 'harmless', help: 'A node.', allowed: JOIN_ALLOWED, check: joinMistake }),
       basic: true,
       help:
-        'Nodes to join: addresses, or a domain that resolves to the nodes (every one of its ' +
-        'addresses is tried, and the name is looked up again for ever). The port is optional. ' +
-        'All nodes can have the same list: a node that finds only itself begins at once.',
+        'Nodes to join: addresses, or a DNS name that resolves to the nodes. Every resolved ' +
+          'address is tried, and names are re-resolved periodically. The port is optional. All ' +
+          'nodes can use the same list: a node that finds only itself starts immediately.',
     }),
     joinTimeoutMs: duration({
       default: '1m',
       required: true,
-      help: 'How long a starting node waits for the records and endpoints of the nodes to join.',
+      help: 'How long a starting node waits to sync records and endpoints from the nodes in its ' +
+        'join list.',
     }),
     waitForSilent: flag({
       default: true,
       variable: 'PIKO_WAIT_FOR_SILENT',
       help:
-        'Whether a starting node waits for addresses that do not answer, since they may hide ' +
-        'nodes with records that it lacks. Turn it off only in a cluster of one node, where ' +
-        'DNS may still give the address that this node had before.',
+        'Whether a starting node waits for join addresses that do not respond, since nodes ' +
+          'there may hold records that it is missing. Disable this only in a single-node ' +
+          "cluster, where DNS may still return the node's previous address.",
     }),
     abortIfJoinFails: flag({
       default: true,
       help:
-        'Whether a node fails to start when none of the nodes to join answers, and it is not ' +
-        'among them itself. Turned off, it begins without them.',
+        'Whether startup fails if no node in the join list responds and this node is not in ' +
+          'the list itself. If disabled, the node starts alone.',
     }),
     ...orFile(
       'secret',
@@ -72,54 +73,57 @@ export const clusterSection = section(
         allowed: SECRET_ALLOWED,
         check: secretMistake,
         help:
-          'Shared by all nodes: encrypts and authenticates everything between them. Without it, ' +
-          'block the gossip port for every host except the nodes.',
+          'Secret shared by all nodes, used to encrypt and authenticate all traffic between ' +
+            'them. Without it, firewall the gossip port so that only nodes can reach it.',
       }),
     ),
     previousSecrets: list({
       ifEmpty: 'harmless',
       of: sharedSecret({ help: 'A secret.', allowed: SECRET_ALLOWED, check: secretMistake }),
-      help: 'Secrets that are still, or already, accepted while the secret is being replaced.',
+      help: 'Additional secrets, old or upcoming, that are accepted during a secret rotation.',
     }),
     insecure: flag({
       help:
-        'Whether the gossip port is open without a secret where other ports have keys: every ' +
-        'host that reaches it then gets around the keys.',
+        'Whether to keep the gossip port open without a secret even though other ports ' +
+          'require authentication. Any host that can reach the gossip port can then bypass ' +
+          'that authentication.',
     }),
     gossip: section({
       bindAddr: address({
         ifEmpty: 'deliberate',
         default: ':8003',
-        help: 'Address that nodes connect to, UDP and TCP.',
+        help: 'Address to listen on for traffic from other nodes, over both UDP and TCP.',
       }),
       advertiseAddr: address({
         ifEmpty: 'harmless',
         help:
-          'Address that other nodes are told to use. A name is resolved once, at the start. ' +
-          'Without a host: the address from which this machine reaches the nodes to join.',
+          'Address to advertise to other nodes. A hostname is resolved once, at startup. If ' +
+            "the host is omitted, it defaults to the source address of this machine's route to " +
+            'the join addresses.',
       }),
-      intervalMs: duration({ default: '100ms', min: '10ms', help: 'How often the node gossips.' }),
+      intervalMs: duration({ default: '100ms', min: '10ms', help: 'Interval between gossip rounds.' }),
       maxPacketSize: bytes({
         default: 1_400,
         min: 1_200,
         max: 65_000,
-        help: 'Largest datagram sent.',
+        help: 'Maximum size of a gossip datagram.',
       }),
       maxConnections: integer({
         default: 1_024,
         min: 1,
-        help: 'Connections to the gossip port at once, of nodes and of strangers.',
+        help: 'Maximum number of concurrent connections to the gossip port, from nodes and ' +
+          'unknown hosts combined.',
       }),
       maxStrangerPackets: integer({
         default: 2_000,
         min: 1,
         help:
-          'Datagrams a second that are received from any address; above that, only those from ' +
-          'addresses of known nodes.',
+          'Maximum datagrams per second accepted from any source. Above this rate, only ' +
+            'datagrams from known nodes are accepted.',
       }),
     }),
   },
-  { help: 'How nodes find each other and share what endpoints they serve.' },
+  { help: 'How nodes discover each other and share which endpoints they serve.' },
 )
 
 export type ClusterConfig = ConfigOf<typeof clusterSection>

@@ -18,7 +18,7 @@ async function ends(): Promise<{ asking: Socket; asked: Socket }> {
   return { asking, asked }
 }
 
-test('runSync: both ends count the connection and the bytes of a reconciliation', async () => {
+test('runSync: both sides count the connection and the bytes transferred', async () => {
   const { asking, asked } = await ends()
   const [out, into] = [new SyncTally(), new SyncTally()]
   const heard: number[] = []
@@ -42,7 +42,7 @@ test('runSync: both ends count the connection and the bytes of a reconciliation'
   })
   await closed
   expect(heard).toEqual([70_000, 300_000, 5])
-  // Each message has 4 bytes of length before it.
+  // Each message has a 4-byte length prefix.
   const [asksBytes, answerBytes] = [4 + 70_000 + 4 + 5, 4 + 300_000]
   expect(out).toEqual({
     connectionsIn: 0,
@@ -58,7 +58,7 @@ test('runSync: both ends count the connection and the bytes of a reconciliation'
   })
 })
 
-test('runSync: a message that is too long ends the stream; its bytes are counted', async () => {
+test('runSync: closes the stream on an oversized message and still counts its bytes', async () => {
   const { asking, asked } = await ends()
   const tally = new SyncTally()
   const closed = once(asked, 'close')

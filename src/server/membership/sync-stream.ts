@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
 
 const LENGTH_BYTES = 4
-/** A reconciliation is cut off after this much silence, or after this much time in all. */
+/** The idle timeout and the overall timeout of a sync. */
 const IDLE_MS = 10_000
 const TOTAL_MS = 60_000
 
-/** Counts the connections and bytes of reconciliations, for the metrics. */
+/** Connection and byte counters for gossip syncs, exported as metrics. */
 export class SyncTally {
   connectionsIn = 0
   connectionsOut = 0
@@ -14,19 +14,19 @@ export class SyncTally {
 }
 
 interface SyncStreamOptions {
-  /** The opening message. Only the side that dialled has one. */
+  /** The first message to send. Set only on the side that opened the connection. */
   readonly first?: Uint8Array | undefined
   /** The largest message that the peer may send. */
   readonly bytesMax: number
-  /** Handles a message, and returns the reply. Undefined ends the stream. */
+  /** Handles a message and returns the reply, or undefined to close the stream. */
   readonly receive: (message: Uint8Array) => Uint8Array | undefined
   readonly tally: SyncTally
 }
 
 /**
- * Runs a reconciliation of gossip over a stream. The two nodes take turns to send one message, each
- * prefixed with its length in 4 bytes, until one of them has no reply. A peer that breaks these
- * rules or is too slow loses the connection.
+ * Runs a gossip sync over a stream. The two nodes take turns sending one message, each with a
+ * 4-byte length prefix, until one of them has no reply. The connection is closed if the peer
+ * violates this protocol or times out.
  */
 export function runSync(socket: Socket, options: SyncStreamOptions): void {
   const { first, bytesMax, receive, tally } = options

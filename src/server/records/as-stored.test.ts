@@ -15,7 +15,7 @@ const WRITES = {
   restore: (store, value, expiresAtMs) => store.restore([{ ...version, value, expiresAtMs }], true),
 }
 
-test.each(Object.keys(WRITES))('asStored: %s writes only what readers take', async (name) => {
+test.each(Object.keys(WRITES))('toStoredRecord: %s writes only records that readers can parse', async (name) => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a', { kinds }), await cluster.start('b', { kinds })]
   const deep = JSON.parse('['.repeat(65) + ']'.repeat(65))
@@ -38,12 +38,12 @@ test.each(Object.keys(WRITES))('asStored: %s writes only what readers take', asy
   expect([a.all(), b.all()]).toMatchObject([[stored], [stored]])
 })
 
-test('asStored: a lease without an end is refused', async () => {
+test('toStoredRecord: rejects a lease whose duration is NaN', async () => {
   const a = await new FakeCluster().start('a')
   await expect(a.lease('orders', 'a', Number.NaN)).rejects.toThrow('untilMs is NaN')
 })
 
-test('RecordStore: a batch fills a budget, and is refused as a whole beyond it', async () => {
+test('RecordStore: accepts a batch that fills the record limit and rejects one that exceeds it entirely', async () => {
   const few = { ...BLOCK, budget: 3 }
   const a = await new FakeCluster().start('a')
   const put = (keys) =>
@@ -57,7 +57,7 @@ test('RecordStore: a batch fills a budget, and is refused as a whole beyond it',
   expect([keysOf(a, BLOCK), a.get(BLOCK, 'c')?.value]).toEqual([['a', 'b', 'c'], { index: 3 }])
 })
 
-test.each([1.5, 9.5, 1e300])('parseRecord: the time %d is mended, and then wins', (timeMs) => {
+test.each([1.5, 9.5, 1e300])('parseRecord: rounds the timestamp %d to a safe integer, and the rounded version wins', (timeMs) => {
   const old = { ...version, value: { untilMs: timeMs }, expiresAtMs: timeMs, keptUntilMs: timeMs }
   const read = parseRecord(old, () => CAPTURE)
   const wholeMs = Math.min(Math.ceil(timeMs), Number.MAX_SAFE_INTEGER)
@@ -65,7 +65,7 @@ test.each([1.5, 9.5, 1e300])('parseRecord: the time %d is mended, and then wins'
   expect([replaces(read, old), parseRecord(read, () => CAPTURE)]).toEqual([true, read])
 })
 
-test('RecordStore: pulls end after a peer has offered a time with a fraction', async () => {
+test('RecordStore: anti-entropy converges after a peer sends a fractional timestamp', async () => {
   const cluster = new FakeCluster()
   const old = await cluster.start('old', { kinds })
   const endMs = Date.now() + 3_600_000.25

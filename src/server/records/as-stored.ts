@@ -1,13 +1,17 @@
 import { RecordError } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
 
-/** JSON.stringify is recursive: a far deeper value could fit one call stack and not the next. */
+/**
+ * Limits nesting because JSON.stringify is recursive: a much deeper value could serialize on one
+ * call stack and overflow another.
+ */
 const DEPTH_MAX = 64
 
 /**
- * Returns a record as every reader will see it: a node after a restart, a peer, the database and a
- * backup. Throws a RecordError if they would refuse it or read something else. Every write passes
- * through here, so no kind can be acknowledged and then stop the next start.
+ * Round-trips a record through JSON and returns it as every reader will see it: a restarted node, a
+ * peer, the database or a backup. Throws a RecordError if readers would reject it or read a
+ * different value. Every write goes through this check, so an acknowledged record can never break
+ * the next startup.
  */
 export function asStored(record: SharedRecord, parse: RecordParser): SharedRecord {
   const mistake = mistakeIn(record, 'it', 0)

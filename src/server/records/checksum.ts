@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto'
 import { hashOf } from './record.ts'
 
 /**
- * A checksum is the last member of a JSON object, and covers all text before it. Older releases
- * ignore the member, and write none.
+ * Matches the checksum, which is the last property of a JSON object and covers all the text before
+ * it. Older releases ignore the property and do not write it.
  *
  *     {"atMs":1,"records":[],"checksum":"8c1f0e6d2b7a9354"}
  *     └────── covered ──────┘
@@ -11,12 +11,14 @@ import { hashOf } from './record.ts'
 const ENDING = /^,"checksum":"([0-9a-f]{16})"}$/
 const ENDING_LENGTH = ',"checksum":""}'.length + 16
 
-/** Adds a checksum to the JSON of an object that has members. */
+/** Appends a checksum to a serialized, non-empty JSON object. */
 export function withChecksum(json: string): string {
   return [...closedWithChecksum([json.slice(0, -1)])].join('')
 }
 
-/** The same for pieces of such JSON that lack its last brace. */
+/**
+ * The streaming form of `withChecksum`. Takes chunks of a JSON object without its closing brace.
+ */
 export function* closedWithChecksum(covered: Iterable<string>): Generator<string> {
   const hash = createHash('sha256')
   for (const piece of covered) {
@@ -26,7 +28,7 @@ export function* closedWithChecksum(covered: Iterable<string>): Generator<string
   yield `,"checksum":"${hash.digest().toString('hex', 0, 8)}"}`
 }
 
-/** Whether the text ends as `withChecksum` ends it, and the checksum is right. */
+/** Whether the text ends with a checksum that matches its contents. */
 export function hasRightChecksum(text: string): boolean {
   const [, checksum] = ENDING.exec(text.slice(-ENDING_LENGTH)) ?? []
   return checksum === hashOf(text.slice(0, -ENDING_LENGTH)).toString('hex', 0, 8)

@@ -14,7 +14,7 @@ import { DAY_MS } from '../../std/duration.ts'
 const [MINUTE_MS, YEARS_MS] = [60_000, 730 * DAY_MS]
 const BAN = { ...kindOf('ban'), takesAccessAway: true }
 
-/** Nodes that have compared their clocks, which are ahead by so much. */
+/** Starts nodes with the given clock offsets and lets them compare clocks. */
 async function clusterWith(...aheads: number[]) {
   const cluster = new FakeCluster()
   const clocks = aheads.map((aheadMs) => ({ aheadMs }))
@@ -45,14 +45,16 @@ test.each([
   { aheads: [YEARS_MS, 0, 0], faults: [1, 0, 0], takes: [false, true, true] },
   { aheads: [0, 2 * MINUTE_MS], faults: [1, 1], takes: [true, true] },
   { aheads: [0, YEARS_MS], faults: [1, 1], takes: [false, false] },
-])('ClusterClock: clocks ahead by $aheads take timed writes $takes', async (row) => {
+])('ClusterClock: with clock offsets $aheads, whether each node accepts time-dependent writes ' +
+  'is $takes', async (row) => {
   const { nodes } = await clusterWith(...row.aheads)
   expect(nodes.map((node) => node.faults().length)).toEqual(row.faults)
   expect(await Promise.all(nodes.map(takesTimed))).toEqual(row.takes)
 })
 
 test.each([YEARS_MS, -YEARS_MS, -10 * MINUTE_MS])(
-  'ClusterClock: of two clocks, the one that jumps by %d ms is to blame until it is set',
+  'ClusterClock: of two clocks, the one that jumps by %d ms is treated as skewed until it is ' +
+    'corrected',
   async (jumpMs) => {
     const { clocks, nodes } = await clusterWith(0, 0)
     clocks[1].aheadMs = jumpMs
@@ -70,13 +72,13 @@ test.each([YEARS_MS, -YEARS_MS, -10 * MINUTE_MS])(
   },
 )
 
-test('ClusterClock: clocks that were all set just now refuse nothing', async () => {
+test('ClusterClock: accepts writes right after all clocks were changed by the same amount', async () => {
   const { clocks, nodes } = await clusterWith(0, 0, 0)
   for (const clock of clocks) clock.aheadMs = -DAY_MS
   expect(await takesTimed(nodes[0])).toBe(true)
 })
 
-test('ClusterClock: a node that is gone stops voting', async () => {
+test('ClusterClock: ignores the clock of a node that is gone', async () => {
   const { cluster, nodes } = await clusterWith(0, YEARS_MS)
   cluster.cut('n1')
   passTime(31_000)
@@ -84,7 +86,7 @@ test('ClusterClock: a node that is gone stops voting', async () => {
 })
 
 test.each([YEARS_MS, -YEARS_MS])(
-  'ClusterClock: a node that is %d ms ahead takes access away on all others',
+  'ClusterClock: a node whose clock is %d ms ahead can still revoke access cluster-wide',
   async (aheadMs) => {
     const { nodes } = await clusterWith(0, 0, aheadMs)
     const [right, , wrong] = nodes
@@ -95,12 +97,12 @@ test.each([YEARS_MS, -YEARS_MS])(
       warnings: [expect.stringMatching(/node n2 is 730 days (ahead of|behind) the others/)],
     })
     expect([keysOf(right), keysOf(right, BAN)]).toEqual([[], ['shop']])
-    // Its clock is in no version, where it would win against all writes for years.
+    // No version uses the skewed time, which would override all other writes for years.
     for (const { counter } of right.all()) expect(counter).toBeCloseTo(Date.now(), -5)
   },
 )
 
-test('ClusterClock: a fast node says that a write has no effect, and hands it on', async () => {
+test('ClusterClock: a node with a fast clock reports a write as already expired but still replicates it', async () => {
   const { cluster, nodes } = await clusterWith(0, 0, YEARS_MS)
   const written = await nodes[0].put(BAN, 'thief', {}, Date.now() + DAY_MS)
   const error = expect.stringContaining('takes the change for ended: the clock of node n2 is 730')

@@ -6,15 +6,15 @@ import type { Fault } from '../problems/problem-list.ts'
 import type { Written } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
 
-/** Clocks that differ by no more than this agree. */
+/** The maximum clock skew at which two clocks are considered to agree. */
 export const SKEW_MAX_MS = 30_000
-/** A node whose clock is wrong by more than this refuses the writes that depend on time. */
+/** A node whose clock is off by more than this rejects time-dependent writes. */
 const FAR_OFF_MS = 300_000
 
 const COMPARE_MS = 5_000
-/** A reading counts for this long, so that a node which is gone does not vote for ever. */
+/** How long a clock sample stays valid, so that a node that is gone eventually stops counting. */
 const READING_KEPT_MS = 30_000
-/** A node asks only so many others: a majority of them is a majority of all, most likely. */
+/** How many peers to sample. A majority of the sample very likely reflects the whole cluster. */
 const PEERS_MAX = 6
 
 const READ_CLOCK = defineCall<null, number>({ name: 'clock', parse: noBody, merge: 'primary' })
@@ -26,39 +26,42 @@ interface ClusterClockOptions {
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
 }
 
-/** What a clock showed at a moment of this process's monotonic time. */
+/** A wall-clock sample (`dateMs`) and the local monotonic time at which it was taken (`atMs`). */
 interface Reading {
   readonly dateMs: number
   readonly atMs: number
 }
 
-/** What the clocks say. Times are in milliseconds since 1970. */
+/** The cluster's estimate of the current time. Timestamps are Unix time in ms. */
 export interface ClusterTime {
-  /** The true time lies between these two. They are equal, unless no majority of clocks agrees. */
+  /** The bounds of the true time. They are equal unless no majority of clocks agrees. */
   readonly earliestMs: number
   readonly latestMs: number
-  /** How far this node's clock is ahead of the median of the others; 0 without others. */
+  /** How far the local clock is ahead of the median of the other clocks, or 0 if there are none. */
   readonly offsetMs: number
-  /** `disputed`: no majority agrees with this node's clock. `far-off`: and it is to blame. */
+  /**
+   * `disputed`: no majority agrees with the local clock. `far-off`: in addition, the local clock is
+   * considered to be the badly skewed one.
+   */
   readonly status: 'agreed' | 'disputed' | 'far-off'
 }
 
 /**
- * Compares the clock of this node with those of other nodes and of the database.
+ * Detects clock skew by comparing the local clock with those of peers and the database.
  *
- * The majority is right. Two clocks that differ have none, so the one counts as right that has run
- * on steadily since they last agreed. A node that has never seen them agree, such as one that has
- * just started, suspects its own. A lone node has to believe its clock.
+ * The majority is trusted. Two clocks that disagree have no majority, so the one that has advanced
+ * steadily since they last agreed is trusted. A node that has never seen them agree, such as one
+ * that has just started, suspects its own clock. A single node has to trust its clock.
  *
- * Readings are carried forward by the monotonic clock. So a node notices a jump of its own clock at
- * once, and that of another at the next comparison.
+ * Samples are extrapolated with the monotonic clock, so a node notices a jump of its own clock
+ * immediately, and a jump of another clock at the next comparison.
  */
 export class ClusterClock {
   readonly handler = handler(READ_CLOCK, () => this.options.timers.dateMs())
   private readonly options: ClusterClockOptions
-  /** By the name of the clock's owner: `node a`, `the database`. */
+  /** The latest sample from each clock, by source name: `node a`, `the database`. */
   private readonly readings = new Map<string, Reading>()
-  /** This node's clock when a majority last agreed with it. */
+  /** A sample of the local clock from when a majority last agreed with it. */
   private confirmed: Reading | undefined
   private asked = { atMs: Number.NEGATIVE_INFINITY, ids: '' }
 
@@ -66,7 +69,7 @@ export class ClusterClock {
     this.options = options
   }
 
-  /** Notes what another clock shows now. */
+  /** Records the current time reported by another clock. */
   heard(owner: string, dateMs: number): void {
     if (!Number.isSafeInteger(dateMs)) return
     this.readings.set(owner, { dateMs, atMs: this.options.timers.nowMs() })
@@ -74,27 +77,33 @@ export class ClusterClock {
     if (status === 'agreed') this.confirmed = this.ownReading()
   }
 
-  /** Compares the clocks if that is due, or if there are new nodes to ask. */
+  /** Compares the clocks if the interval has elapsed or the set of sampled peers has changed. */
   tick(): void {
     const isDue = this.options.timers.nowMs() - this.asked.atMs >= COMPARE_MS
     if (isDue || this.peerIds().join() !== this.asked.ids) void this.compare()
   }
 
-  /** Asks the other nodes now. Never rejects. */
+  /** Samples the peers' clocks now. Never rejects. */
   async compare(): Promise<void> {
     const ids = this.peerIds()
     this.asked = { atMs: this.options.timers.nowMs(), ids: ids.join() }
     await Promise.all(ids.map(async (id) => this.ask(id)))
   }
 
-  /** Asks one node, if it can tell. Never rejects: without a response, its clock has no vote. */
+  /**
+   * Samples one peer's clock, if the peer supports it. Never rejects: a peer that does not respond
+   * is not counted.
+   */
   async ask(nodeId: string): Promise<void> {
     if (!this.tellingIds().includes(nodeId)) return
     const dateMs = await this.options.calls.call(nodeId, READ_CLOCK, null).catch(() => Number.NaN)
     this.heard(`node ${nodeId}`, dateMs)
   }
 
-  /** Works like `read`, but asks again before it blames a clock: it may have been set just now. */
+  /**
+   * Like `read`, but takes fresh samples before reporting skew, since a clock may have just been
+   * set.
+   */
   async check(): Promise<ClusterTime> {
     if (this.read().status !== 'agreed') await this.compare()
     return this.read()
@@ -117,7 +126,7 @@ export class ClusterClock {
     return { ...span, offsetMs, status: isFar ? 'far-off' : 'disputed' }
   }
 
-  /** Says how this node's clock differs; undefined if a majority agrees with it. */
+  /** Describes the local clock's skew, or is undefined if a majority agrees with it. */
   get fault(): Fault | undefined {
     const { status, offsetMs } = this.read()
     if (status === 'agreed') return undefined
@@ -129,7 +138,7 @@ export class ClusterClock {
     return {
       code: 'clock-skew',
       text: `the clock of node ${this.options.nodeId} is ${by} ${way} ${others}`,
-      remedy: 'set the clocks of the nodes and of the database, and keep them right with NTP',
+      remedy: 'correct the clocks of the nodes and the database, and keep them synchronized with NTP',
     }
   }
 
@@ -137,7 +146,9 @@ export class ClusterClock {
     return this.read().status === 'far-off'
   }
 
-  /** Rejects with a RecordError if the clock is still far off after a new comparison. */
+  /**
+   * Rejects with a RecordError if the local clock is still badly skewed after a fresh comparison.
+   */
   async confirmOrRefuse(): Promise<void> {
     await this.compare()
     if (!this.isFarOff) return
@@ -145,7 +156,7 @@ export class ClusterClock {
     throw new RecordError('wrong-clock', text)
   }
 
-  /** What the response to a write that depends on time has to say about the clocks. */
+  /** The clock skew warnings to include in the response to a time-dependent write. */
   get doubt(): Pick<Written, 'warnings'> {
     const { fault } = this
     return fault ? { warnings: [`${fault.text}, so the times of this change may be wrong`] } : {}
@@ -163,7 +174,10 @@ export class ClusterClock {
     return Array.from(this.readings.values(), (reading) => timeAt(reading, nowMs))
   }
 
-  /** The nodes that follow this one by id, so that each node is asked by as many. */
+  /**
+   * Returns the peers that follow this node in ID order, so that every node is sampled equally
+   * often.
+   */
   private peerIds(): string[] {
     const { nodeId } = this.options
     const ids = this.tellingIds().sort()

@@ -17,15 +17,15 @@ import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-tab
 import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts'
 import type { Replica } from './replica.ts'
 
-/** The pause between two rounds while the database is up, and while it is down. */
+/** The delay between sync rounds while the database is up, and while it is down. */
 const POLL_MS = 250
 const RETRY_MS = 1_000
-/** How often the node checks that the database takes writes, while nothing fails. */
+/** How often the node checks that the database is writable, while it is healthy. */
 const PROBE_MS = 10_000
-/** How often a write is tried while other nodes keep changing the same records. */
+/** The maximum number of attempts for a write that keeps conflicting with other nodes. */
 const DRAFTS_MAX = 20
 
-/** A version counts as just written for this long. Older ones may come from a restore. */
+/** A version counts as newly written for this long. Older versions may come from a restore. */
 const FRESH_MS = 10_000
 
 interface DatabaseBackendOptions extends Pick<SharingOptions, 'nodeId' | 'nodes'> {
@@ -37,44 +37,46 @@ interface DatabaseBackendOptions extends Pick<SharingOptions, 'nodeId' | 'nodes'
 }
 
 /**
- * The backend of a cluster with `state_url`: PostgreSQL stores the records, and each node keeps a
- * copy in memory. A write takes effect only after the database has committed it.
+ * The backend for a cluster with `state_url`. PostgreSQL stores the records and each node keeps an
+ * in-memory replica. A write takes effect only after the database has committed it.
  *
- *     a write:   read changes ─▶ draft ─▶ put into the table ─▶ memory ─▶ push to the other nodes
- *     a round:   read changes ─▶ upload the versions that the table lacks        (every 250 ms)
+ *     write:   read changes ─▶ draft ─▶ write to the table ─▶ memory ─▶ push to peers
+ *     sync:    read changes ─▶ upload versions missing from the table       (every 250 ms)
  *
- * The table accepts a version only if its row has not changed since the node last read it, so
- * conditional writes are exact, even if the nodes cannot reach each other. A write of several
- * records is not atomic: the rows without a conflict are committed, and the write is drafted again.
+ * Writes use optimistic concurrency control: the table accepts a version only if its row is
+ * unchanged since the node last read it. Conditional writes are therefore exact even if the nodes
+ * cannot reach each other. A multi-record write is not atomic: rows without a conflict are
+ * committed, and the write is drafted again.
  *
- * While the database is down, the node keeps serving from memory, and writes reject with
- * `not-confirmed`. A write whose response was lost may have been committed; then it takes effect in
- * a later round.
+ * While the database is down, the node keeps serving from memory and writes reject with
+ * `not-confirmed`. A write whose response was lost may have been committed, in which case it takes
+ * effect in a later sync round.
  *
- * The table can lack versions that the nodes hold: at the first start, while some nodes still run
- * without the database, and after a failover or restore that lost commits. The nodes upload those
- * versions, so a loss in the database does not undo a revocation while a node still holds it.
+ * The table can be missing versions that the nodes hold: on first startup, while some nodes still
+ * run without the database, and after a failover or restore that lost commits. The nodes upload
+ * those versions, so data loss in the database does not undo a revocation as long as a node still
+ * holds it.
  */
 export class DatabaseBackend implements RecordBackend {
   readonly handlers = []
-  /** Whether the node has read the whole table once. */
+  /** Whether the node has read the whole table at least once. */
   hasRead = false
-  /** Whether some node has uploaded all its records, so that the table is complete. */
+  /** Whether some node has uploaded all its records, so the table is complete. */
   isFilled = false
-  /** Whether the last round succeeded. */
+  /** Whether the last sync round succeeded. */
   isUp = false
   private readonly options: DatabaseBackendOptions
   private cursor: Cursor = NO_CURSOR
   /**
-   * The records whose current version this node has not yet seen in the table, by id. `hasRow` is
-   * set if the table was seen to have an older version.
+   * The records whose current version this node has not yet seen in the table, by ID. `hasRow` is
+   * set if the table is known to have an older version.
    */
   private readonly unconfirmed = new Map<string, RecordId & { readonly hasRow?: boolean }>()
   private state: 'reading' | 'uploading' | 'closed' = 'reading'
   private readonly steps = new SerialQueue()
   /**
-   * The error of a failed step, until a round succeeds. Meanwhile writes reject at once, rather
-   * than queue up for a timeout each.
+   * The error from the last failed operation, until a sync round succeeds. Meanwhile writes fail
+   * fast instead of queuing up and timing out one by one.
    */
   private failure: Error | undefined
   private loggedReason: string | undefined
@@ -86,26 +88,30 @@ export class DatabaseBackend implements RecordBackend {
     this.options = options
   }
 
-  /** A node that has never read the tables does not wait to see whether the failure lasts. */
+  /**
+   * The current database problem, if any. A node that has never read the tables reports a failure
+   * immediately, without debouncing.
+   */
   get fault(): Fault | undefined {
     const { failure, hasRead, health, options } = this
     return hasRead || failure === undefined ? health.fault : faultOf(failure, options.table.place)
   }
 
-  /** Notes that the node has new versions of these records, from any source. */
+  /** Records that the node has new versions of these records, from any source. */
   changed(records: readonly RecordId[]): void {
     for (const record of records) this.unconfirmed.set(idOf(record), record)
   }
 
-  /** Tries once to read the table, and then polls it in the background. Never rejects. */
+  /** Makes one attempt to read the table, then polls it in the background. Never rejects. */
   async start(): Promise<void> {
     await this.round()
     void this.run()
   }
 
   /**
-   * Lets the node upload what the table lacks. Call it only after the node has compared its records
-   * with the cluster's, or it might upload records that were deleted long ago. Never rejects.
+   * Enables uploading records that are missing from the table. Call this only after the node has
+   * reconciled its records with the cluster, or it might upload records that were deleted long ago.
+   * Never rejects.
    */
   async beginUploading(): Promise<void> {
     if (this.state === 'reading') this.state = 'uploading'
@@ -148,7 +154,7 @@ export class DatabaseBackend implements RecordBackend {
 
   private async run(): Promise<void> {
     const { health, options } = this
-    // The time that the loop has run. The date is of no use here, because it may jump.
+    // Track elapsed loop time rather than wall-clock time, which may jump.
     let nowMs = 0
     let probedMs = 0
     for (;;) {
@@ -167,8 +173,8 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Resolves with the reason why the database would take no write, if there is one. Writes are
-   * still tried then, because a revocation may fit on a disk that is nearly full.
+   * Checks that the database is writable, and resolves with the error if it is not. Writes are
+   * still attempted after a failed probe, because a revocation may fit on a nearly full disk.
    */
   private async probe(): Promise<Error | undefined> {
     const { logger, table } = this.options
@@ -184,11 +190,13 @@ export class DatabaseBackend implements RecordBackend {
     return { database, reason: describeError(error), remedy: remedyFor(error) }
   }
 
-  /** Brings the node and the table up to date with each other. Failures are logged, not thrown. */
+  /**
+   * Runs one sync round between the local replica and the table. Failures are logged, not thrown.
+   */
   private async round(): Promise<void> {
     const { logger, table } = this.options
     try {
-      // Each batch is a step of its own, so that writes can run during a long upload.
+      // Queue each batch separately, so that writes can interleave with a long upload.
       while (await this.step(async () => this.readAndUpload()));
       this.failure = undefined
       if (!this.isUp) logger.info('database in use', { database: table.place })
@@ -204,7 +212,7 @@ export class DatabaseBackend implements RecordBackend {
     }
   }
 
-  /** Reads the changes and uploads one batch. Resolves with whether there may be more to upload. */
+  /** Reads the changes and uploads one batch. Resolves with true if there may be more to upload. */
   private async readAndUpload(): Promise<boolean> {
     const { table, replica } = this.options
     await this.readChanges()
@@ -224,7 +232,7 @@ export class DatabaseBackend implements RecordBackend {
     return false
   }
 
-  /** Merges all rows that changed after the cursor. Resolves with the time of the database. */
+  /** Merges all rows that changed after the cursor. Resolves with the database's current time. */
   private async readChanges(): Promise<number> {
     const { table, replica } = this.options
     for (let isWhole = false; ;) {
@@ -245,7 +253,8 @@ export class DatabaseBackend implements RecordBackend {
       this.hasRead = true
       this.isFilled = Number.isFinite(cursor.sinceMs)
       replica.clock.heard('the database', nowMs)
-      // Rows that were purged during an absence are no changes. Only the whole table shows them.
+      // Rows purged while this node was absent do not appear as changes, so re-read the whole
+      // table.
       if (!isWhole && isWitness(cursor, replica.history.current)) {
         this.cursor = NO_CURSOR
         continue
@@ -256,8 +265,8 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Drops the records whose deletions this node missed during a long absence (history.ts). If the
-   * table is a witness of that time, a record from before it that has no row was deleted.
+   * Drops records whose deletion this node missed during a long absence (see history.ts). If the
+   * table is a witness for that period, an older record that has no row must have been deleted.
    */
   private applyHistory(): void {
     const { replica } = this.options
@@ -274,8 +283,9 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Warns once of a writer outside the cluster. Clusters with the same secret, or with none, look
-   * like the sides of a partition, which the database has to serve. So they cannot be refused.
+   * Warns once if a node outside the cluster writes to the tables. Separate clusters with the same
+   * secret, or with none, are indistinguishable from the sides of a partition, which the database
+   * must serve. Their writes therefore cannot be rejected.
    */
   private noteStranger(records: readonly SharedRecord[], nowMs: number): void {
     if (this.hasSeenStranger || this.state !== 'uploading' || records.length === 0) return
@@ -289,11 +299,11 @@ export class DatabaseBackend implements RecordBackend {
     logger.warn('an unknown node writes to the tables', {
       database: table.place,
       node: found.nodeId,
-      remedy: 'if it is of another cluster, give each cluster its own secret and database',
+      remedy: 'if the node belongs to another cluster, give each cluster its own secret and database',
     })
   }
 
-  /** Runs a step for a caller of the backend. Any failure becomes a RecordError. */
+  /** Runs an operation for a caller of the backend, converting any failure to a RecordError. */
   private async request<Result>(run: () => Promise<Result>): Promise<Result> {
     try {
       if (this.failure !== undefined) throw this.failure
@@ -309,8 +319,8 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Runs steps one at a time. The cursor must not move between the draft of a write and its `put`,
-   * or the write could overwrite a change that its draft did not see.
+   * Runs operations one at a time. The cursor must not advance between drafting a write and its
+   * `put`, or the write could overwrite a change that the draft did not see.
    */
   private async step<Result>(run: () => Promise<Result>): Promise<Result> {
     return this.steps.run(async () =>

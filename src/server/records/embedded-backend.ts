@@ -22,22 +22,27 @@ const NOT_SAVED =
 
 const FORGOTTEN = 'it is not in reach; if it is gone for good, run "piko admin forget-members"'
 
-/** Longer than for other calls, because the coordinator waits for its disk and the other nodes. */
+/**
+ * Longer than the default RPC timeout, because the coordinator waits for its disk and for its
+ * peers.
+ */
 const SWAP_TIMEOUT_MS = 10_000
-/** A decision takes no further write at this size, so that it fits in a call. */
+/** A proposal takes no more writes once it reaches this size, so that it fits in one RPC. */
 const DECISION_CHARACTERS = 512 * 1024
 
-/** Nodes before 0.4.0 neither send nor read `exclusion`: for them it is always `best-effort`. */
+/** Nodes before 0.4.0 neither send nor read `exclusion`, and always behave as `best-effort`. */
 interface Conditional {
   readonly exclusion?: string | undefined
 }
 
-/** The coordinator has refused, and says why. */
+/** The coordinator's response when it has no quorum. `minority` holds the reason. */
 interface Refused {
   readonly minority: string
 }
 
-/** Asks the coordinator for its version of a record, its current time and its last decision. */
+/**
+ * Asks the coordinator for its version of a record, its current time and its last committed ballot.
+ */
 const READ = defineCall<
   RecordId & Conditional,
   | { readonly record?: unknown; readonly nowMs: number; readonly stamp?: Stamp | undefined }
@@ -49,7 +54,10 @@ const READ = defineCall<
   merge: 'primary',
 })
 
-/** Asks the coordinator to write a record. It returns null if its version is newer than `seen`. */
+/**
+ * Asks the coordinator to compare-and-swap a record. Returns null if its version is newer than
+ * `seen`.
+ */
 const SWAP = defineCall<
   { readonly record: object; readonly seen?: object | undefined } & Conditional,
   Written | Refused | null
@@ -61,14 +69,16 @@ const SWAP = defineCall<
 })
 
 interface EmbeddedBackendOptions extends MajorityOptions {
-  /** Returns the id of the node that decides conditional writes, which may be this node. */
+  /**
+   * Returns the ID of the node that coordinates conditional writes, which may be the local node.
+   */
   readonly coordinator: () => string
   readonly hasDisk: boolean
   readonly replica: Pick<Replica, 'set' | 'parse' | 'merge' | 'isSettled'>
   readonly sharing: Pick<RecordSharing, 'push' | 'pull'>
 }
 
-/** A conditional write that waits for the next decision. Without a record it only reads. */
+/** A conditional write queued for the next proposal. Without `record` it is a quorum read. */
 interface Waiting {
   readonly record?: SharedRecord
   readonly seen?: SharedRecord | undefined
@@ -77,17 +87,17 @@ interface Waiting {
 }
 
 /**
- * The backend of a cluster without a database: the nodes store the records themselves.
+ * The backend for a cluster without a database, in which the nodes store the records themselves.
  *
- * A write takes effect in memory at once, and then goes to the disk and to the other nodes in
- * parallel. It needs no quorum and is never rolled back. If this node has a `state_dir` but no disk
- * of any node accepts the write, it rejects with `not-saved` and stays in force while the node
- * retries. Without any `state_dir`, a record lasts as long as some node that holds it is running.
+ * A write takes effect in memory immediately, then goes to disk and to peers in parallel. It needs
+ * no quorum and is never rolled back. If this node has a `state_dir` but no node manages to persist
+ * the write, it rejects with `not-saved` and stays in effect while the node retries. Without any
+ * `state_dir`, a record survives as long as some node that holds it is running.
  *
- * Conditional writes go through one node, the coordinator, which compares and writes. By default it
- * has each of them decided by a majority of the nodes first (majority.ts). With `best-effort` it
- * asks nobody: in a partition each side has its own coordinator, so both sides can grant the same
- * lease. When the partition heals, the newer version wins.
+ * Conditional writes go through one node, the coordinator, which performs the compare-and-swap. By
+ * default it first commits each write through consensus (see consensus.ts). With `best-effort` it
+ * acts alone: during a partition each side has its own coordinator, so both sides can grant the
+ * same lease. When the partition heals, the newer version wins.
  */
 export class EmbeddedBackend implements RecordBackend {
   readonly majority: Majority
@@ -95,7 +105,7 @@ export class EmbeddedBackend implements RecordBackend {
   private readonly options: EmbeddedBackendOptions
   private readonly waiting: Waiting[] = []
   private isDeciding = false
-  /** The stamp of the last decision that this node made for a conditional write. */
+  /** The ballot of the last proposal that this node committed for a conditional write. */
   private decided: Stamp | undefined
 
   constructor(options: EmbeddedBackendOptions) {
@@ -116,7 +126,7 @@ export class EmbeddedBackend implements RecordBackend {
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
         if (sent.exclusion === 'exact') return this.decide({ record, seen })
-        // Do not await between this comparison and the write: another swap could slip in.
+        // Do not await between the comparison and the write, or another swap could interleave.
         return this.hasChanged(record, seen) ? null : this.spread([record])
       }),
     ]
@@ -154,7 +164,7 @@ export class EmbeddedBackend implements RecordBackend {
     return writtenOf(durable, missing)
   }
 
-  /** Puts records into force here, and sends them to the disk and the other nodes. */
+  /** Applies records locally, then persists them and pushes them to peers. */
   private async spread(records: readonly SharedRecord[]): Promise<Written> {
     const { replica, sharing, hasDisk } = this.options
     const [durable, { isSaved, missing }] = await Promise.all([
@@ -165,7 +175,10 @@ export class EmbeddedBackend implements RecordBackend {
     return writtenOf(durable, records.length === 0 ? missing : [...missing, ...this.forgotten()])
   }
 
-  /** The members that gossip has forgotten. They may still serve, beyond a partition. */
+  /**
+   * Returns the voters that gossip has expired. They may still be serving on the other side of a
+   * partition.
+   */
   private forgotten(): MissingNode[] {
     const { members, polled, voter } = this.majority
     const known = new Set([...voter.saved.ids, ...Array.from(this.options.nodes(), ({ id }) => id)])
@@ -178,7 +191,10 @@ export class EmbeddedBackend implements RecordBackend {
     return isNewerThan(this.options.replica.set.latest(kind, key), seen)
   }
 
-  /** Resolves with null if nothing was written. Writes that wait together share a decision. */
+  /**
+   * Queues a conditional write for consensus. Concurrent writes are batched into one proposal.
+   * Resolves with null if nothing was written.
+   */
   private async decide(swap: Pick<Waiting, 'record' | 'seen'>): Promise<Written | Refused | null> {
     return new Promise((resolve, reject) => {
       this.waiting.push({ ...swap, resolve, reject })
@@ -217,7 +233,9 @@ export class EmbeddedBackend implements RecordBackend {
     return this.waiting.splice(0, end === -1 ? this.waiting.length : end + 1)
   }
 
-  /** The records whose condition holds; of several with one id, the first. */
+  /**
+   * Returns the records whose precondition holds. If several have the same ID, the first one wins.
+   */
   private unchangedOf(batch: readonly Waiting[]): SharedRecord[] {
     const records = new Map<string, SharedRecord>()
     for (const { record, seen } of batch) {

@@ -17,7 +17,7 @@ import { isWitness } from './history.ts'
 const HOUR_MS = 3_600_000
 const YEARS_MS = 730 * DAY_MS
 
-/** Machines with disks. Each call of `run` starts some of them, apart from all others. */
+/** Simulates machines with disks. Each `run` call starts some of them, isolated from the rest. */
 async function machines() {
   const root = await mkdtemp(join(tmpdir(), 'piko-history-'))
   onTestFinished(async () => rm(root, { recursive: true }))
@@ -47,7 +47,7 @@ async function meet(nodes, ids: string) {
   await ticks(2)
 }
 
-/** Running nodes live through so many days, and stay in touch with those beside them. */
+/** Keeps the running nodes up and in sync with each other for the given number of days. */
 const live =
   (days: number) =>
   async (...nodes) => {
@@ -65,7 +65,8 @@ const put =
   }
 const remove = (key: string) => async (node) => void (await node.delete(TENANT, key))
 
-test.each(['ba', 'ab'])('History: a start alone is no agreement; %s meet', async (order) => {
+test.each(['ba', 'ab'])('History: starting alone does not count as a sync, so a deleted record stays deleted ' +
+  '(start order %s)', async (order) => {
   const { run, saved } = await machines()
   await run('abc', put('acme', 'gone'))
   await run('ac', remove('gone'))
@@ -76,7 +77,7 @@ test.each(['ba', 'ab'])('History: a start alone is no agreement; %s meet', async
   expect(await run(order)).toEqual(['acme', 'acme'])
 })
 
-test('History: two old nodes that meet for a moment have not been in touch', async () => {
+test('History: a brief sync between two stale nodes does not end their absence', async () => {
   const { run } = await machines()
   await run('abcd', put('acme', 'gone'))
   await run('ad', remove('gone'))
@@ -86,7 +87,7 @@ test('History: two old nodes that meet for a moment have not been in touch', asy
   expect(await run('bca')).toEqual(Array(3).fill('acme,theirs'))
 })
 
-test('History: of two nodes that ran apart, each keeps its writes and deletions', async () => {
+test('History: two nodes that ran separately both keep their writes and deletions', async () => {
   const { run } = await machines()
   await run('ab', put('acme', 'gone at a', 'gone at b'))
   for (const id of 'ab') await run(id, put(`of ${id}`))
@@ -95,7 +96,7 @@ test('History: of two nodes that ran apart, each keeps its writes and deletions'
   expect(await run('ab')).toEqual(Array(2).fill('acme,of a,of b'))
 })
 
-test('History: what a node wrote alone outlasts a witness, also by way of a new node', async () => {
+test('History: a write made in isolation survives a sync with a witness, even through a new node', async () => {
   const { run } = await machines()
   await run('abc', put('gone'))
   await run('b', put('own'))
@@ -105,7 +106,7 @@ test('History: what a node wrote alone outlasts a witness, also by way of a new 
   expect(await run('na')).toEqual(['own', 'own'])
 })
 
-test('History: what two nodes wrote just after they were cut off outlasts a witness', async () => {
+test('History: a write made by two nodes just after a partition survives a sync with a witness', async () => {
   const { run } = await machines()
   await run('abcd', put('gone'))
   await run('bc', put('theirs'))
@@ -114,7 +115,7 @@ test('History: what two nodes wrote just after they were cut off outlasts a witn
   expect(await run('bca')).toEqual(Array(3).fill('theirs'))
 })
 
-test('History: a write after a fast clock is not taken for one that was deleted', async () => {
+test('History: a write made after a fast clock was corrected is not mistaken for a deleted record', async () => {
   const { run } = await machines()
   const rule = kindOf('rule')
   const options = { kinds: [TENANT, rule] }
@@ -126,7 +127,7 @@ test('History: a write after a fast clock is not taken for one that was deleted'
   expect(await run('ba')).toEqual(['own', 'own'])
 })
 
-test('History: a deletion that arrives late is kept for a node that has left since', async () => {
+test('History: a tombstone that arrives late is retained for a node that has since left', async () => {
   const { run } = await machines()
   await run('abcd', put('gone'))
   await run('d', remove('gone'))
@@ -135,7 +136,7 @@ test('History: a deletion that arrives late is kept for a node that has left sin
   expect(await run('ca')).toEqual(['', ''])
 })
 
-test('History: a cluster that was off is a witness for a node that stays away', async () => {
+test('History: a cluster that was fully stopped is still a witness for a node that stays away longer', async () => {
   const { run, saved } = await machines()
   await run('abc', put('acme', 'gone'))
   passTime(40 * DAY_MS)
@@ -145,7 +146,7 @@ test('History: a cluster that was off is a witness for a node that stays away', 
   expect(await run('ba')).toEqual(['acme', 'acme'])
 })
 
-test('History: a node that was always alone is no witness, and forgets deletions', async () => {
+test('History: a node that has always been alone is not a witness, and expires its tombstones', async () => {
   const { run, saved } = await machines()
   await run('x', put('own', 'gone'))
   await run('x', remove('gone'))
@@ -155,7 +156,7 @@ test('History: a node that was always alone is no witness, and forgets deletions
   expect(await run('ax')).toEqual(['acme,own', 'acme,own'])
 })
 
-test('History: neither a lone node nor a younger cluster ends an absence', async () => {
+test('History: syncing with a standalone node or a newer cluster does not end an absence', async () => {
   const { run } = await machines()
   await run('x')
   await run('abcd', put('acme', 'gone'))
@@ -167,7 +168,7 @@ test('History: neither a lone node nor a younger cluster ends an absence', async
   expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
 })
 
-test('isWitness: a lone node is none, however old it is and whatever it has replaced', () => {
+test('isWitness: a node that has always been alone is never a witness', () => {
   const absent = { sinceMs: 1, absence: { fromMs: 2, toMs: 40 * DAY_MS } }
   expect([{}, { isLone: true }].map((lone) => isWitness({ sinceMs: 0, ...lone }, absent))).toEqual([
     true,
@@ -175,7 +176,7 @@ test('isWitness: a lone node is none, however old it is and whatever it has repl
   ])
 })
 
-test('History: a clock that is years ahead erases nothing, for two days of running', async () => {
+test('History: a clock that is years ahead purges nothing during the first two days of uptime', async () => {
   const { run, saved } = await machines()
   const ahead = { clock: { aheadMs: YEARS_MS } }
   await run('a', async (a) => a.put(TENANT, 'trial', {}, Date.now() + 90 * DAY_MS))
@@ -188,7 +189,7 @@ test('History: a clock that is years ahead erases nothing, for two days of runni
   expect(await saved('a')).not.toContain('trial')
 })
 
-test('History: records return to handlers and workers when the clock does', async () => {
+test('History: handlers and workers get expired records back when a fast clock is corrected', async () => {
   const [clock, changes] = [{ aheadMs: 0 }, []]
   const a = await new FakeCluster().start('a', { clock, changes })
   const worker = new FakeCluster().add('a', { clock })
@@ -203,7 +204,7 @@ test('History: records return to handlers and workers when the clock does', asyn
   expect(changes.findLast((line) => line.startsWith('block'))).toBe('block shop true')
 })
 
-test('History: a fast clock alone makes no node absent', async () => {
+test('History: a fast clock alone does not mark a node as absent', async () => {
   const { run } = await machines()
   await run('abc')
   await run('bc', put('young'))

@@ -10,65 +10,76 @@ import {
   parseReplaced,
 } from './replaced-versions.ts'
 
-/** A period in which a set was in touch with no other, for longer than deletions are kept. */
+/** A period in which a replica synced with no other replica for longer than the tombstone TTL. */
 interface Absence {
   readonly fromMs: number
   readonly toMs: number
 }
 
 /**
- * Says how far back a set of records can be trusted.
+ * A replica's sync history, used to keep deleted records from being resurrected.
  *
- * Nodes forget a deletion after 30 days. A node that has not agreed with another node or the
- * database for longer may therefore hold a record that was deleted meanwhile, with no deletion left
- * to overrule it. It makes no difference whether the node was stopped or ran alone. That another
- * node lacks the record proves nothing by itself, because that node may be new. It is proof only if
- * that node is a *witness*: its set existed before the absence, and was in touch during it.
+ * Tombstones expire after 30 days. A node that has not synced with a peer or the database for
+ * longer than that (an *absence*) may hold a record that was deleted in the meantime, with no
+ * tombstone left to override it. It does not matter whether the node was stopped or running alone.
+ * The fact that a peer lacks the record proves nothing, because the peer may be new. It is proof
+ * only if the peer is a *witness*: its replica existed before the absence and stayed in sync during
+ * it.
  *
  *     this node    ────────┤ absence ├────    still holds the record
  *     a witness    ─────────────x─────────    lacks it, because it saw the deletion at x
  *     a new node                        ──    lacks it, because it never had it
  *
- * So a node that returns keeps serving its old records until it meets a witness, and then drops
- * those that the witness lacks, except what cannot have reached it (`replaced`). A node that copies
- * another node's records also inherits its history, so that old records do not become trusted by
- * being copied.
+ * A returning node therefore keeps serving its old records until it syncs with a witness. It then
+ * drops those that the witness lacks, except versions that cannot have reached the witness (see
+ * `replaced`). A node that copies another node's records also inherits its history, so stale
+ * records do not become trusted by being copied.
  *
- * Of two nodes that lost touch with each other, neither is a witness. Therefore a set that is out
- * of touch does not forget its deletions (`keepsDeletions`).
+ * If two nodes lose contact with each other, neither is a witness. A replica that is out of sync
+ * therefore retains its tombstones (see `shouldRetainTombstones`).
  *
- * Times are in milliseconds since 1970. Releases before 0.4.0 know `sinceMs` and `absence` only.
+ * Timestamps are Unix time in ms. Releases before 0.4.0 know only `sinceMs` and `absence`.
  */
 export interface History {
-  /** When the set was created, on this node or on the nodes that it was copied from. */
+  /** When the replica was created, on this node or on the nodes that it was copied from. */
   readonly sinceMs: number
-  /** Set until the set first meets another one. It can have missed nothing, and seen nothing. */
+  /**
+   * Set until the replica first syncs with another. Until then it has neither missed nor witnessed
+   * any deletion.
+   */
   readonly isLone?: true | undefined
-  /** When it last had all changes of the others. An older release and the database mean "now". */
+  /**
+   * When the replica was last in sync with its peers. Older releases and the database omit this,
+   * which means "now".
+   */
   readonly agreedAtMs?: number | undefined
-  /** Which versions the set may have seen replaced. Undefined means any. */
+  /** Bounds the versions that the replica may have seen superseded. Undefined means any version. */
   readonly replaced?: ReplacedVersions | undefined
-  /** An absence that no witness has cleared up yet. */
+  /** An absence that has not yet been reconciled with a witness. */
   readonly absence?: Absence | undefined
-  /** This node's own; others ignore it. */
+  /** The local GC watermark. Peers ignore it. */
   readonly horizon?: Horizon | undefined
 }
 
 /**
- * A time that has certainly passed: the clock has not shown an earlier one during two days in which
- * the node ran. Only what ended before it may be destroyed. So a clock that is years ahead erases
- * nothing if it is corrected within two days of running, however long the node is stopped between.
+ * The GC watermark: a time that has certainly passed, because the clock has not shown an earlier
+ * time during two days of uptime. Only data that expired before it may be purged. A clock that is
+ * years ahead therefore erases nothing if it is corrected within two days of uptime, however long
+ * the node is stopped in between.
  */
 export interface Horizon {
   readonly certainMs: number
-  /** The next `certainMs`: the earliest time that the clock has shown while `ranMs` was counted. */
+  /**
+   * The next `certainMs`: the earliest time that the clock has shown during the uptime counted in
+   * `ranMs`.
+   */
   readonly lowestMs: number
   readonly ranMs: number
 }
 
 const CERTAIN_AFTER_MS = 2 * DAY_MS
 
-/** Returns the horizon after `elapsedMs` of running time, at whose end the clock shows `nowMs`. */
+/** Advances the watermark by `elapsedMs` of uptime, at the end of which the clock shows `nowMs`. */
 export function advanced(horizon: Horizon | undefined, elapsedMs: number, nowMs: number): Horizon {
   const lowestMs = Math.min(horizon?.lowestMs ?? nowMs, nowMs)
   const ranMs = Math.round((horizon?.ranMs ?? 0) + elapsedMs)
@@ -77,22 +88,29 @@ export function advanced(horizon: Horizon | undefined, elapsedMs: number, nowMs:
 }
 
 /**
- * A shorter gap does not count, and two sets whose absences began within this time have stopped
- * together. `agreedAtMs` can be an hour off after a crash: an idle node saves it only once an hour.
+ * The tolerance for sync times: shorter gaps are ignored, and two replicas whose absences began
+ * within this window are considered to have stopped together. `agreedAtMs` can be up to an hour
+ * stale after a crash, because an idle node persists it only once an hour.
  */
 const TOGETHER_MS = 2 * 3_600_000
 
-/** Whether the set has agreed with another a short time ago, by a clock that has not jumped. */
+/** Whether the replica has synced with another recently, and the clock has not jumped since. */
 export function isInTouch({ agreedAtMs }: History, nowMs: number): boolean {
   return agreedAtMs !== undefined && Math.abs(nowMs - agreedAtMs) <= TOGETHER_MS
 }
 
-/** Whether a node may return that lacks this set's deletions, and finds no witness in it. */
+/**
+ * Whether to retain expired tombstones, because a node may return that has missed them and for
+ * which this replica would not be a witness.
+ */
 export function keepsDeletions(history: History, nowMs: number): boolean {
   return history.isLone !== true && (history.absence !== undefined || !isInTouch(history, nowMs))
 }
 
-/** Returns the history with the absence that the time since its last agreement amounts to. */
+/**
+ * Returns the history as of `nowMs`, adding an absence if the last sync is older than the tombstone
+ * TTL.
+ */
 export function asOf(history: History, nowMs: number): History {
   const { agreedAtMs = nowMs, absence } = history
   if (nowMs - agreedAtMs <= DELETIONS_KEPT_MS) return history
@@ -100,9 +118,9 @@ export function asOf(history: History, nowMs: number): History {
 }
 
 /**
- * Whether the first set was in touch during the absence of the second, and so saw deletions that
- * the second one missed. A set with an absence of its own still counts if that absence had ended
- * before, or began clearly later.
+ * Whether the first replica was in sync during the second one's absence, and so saw the deletions
+ * that the second one missed. A replica that had its own absence still qualifies if that absence
+ * ended earlier or began clearly later.
  */
 export function isWitness(witness: History, { absence: missed }: History): boolean {
   if (witness.isLone === true) return false
@@ -113,8 +131,9 @@ export function isWitness(witness: History, { absence: missed }: History): boole
 }
 
 /**
- * Whether a record of an absent set was deleted, given that its witness lacks it. A young record
- * was not, nor one with an end: the witness would still have the deletion.
+ * Whether a record that an absent replica holds and its witness lacks may have been deleted. This
+ * is false for recent records and records with an expiry, because the witness would still have
+ * their tombstones.
  */
 export function mayBeDeleted(
   record: SharedRecord,
@@ -131,12 +150,14 @@ function replacedOf({ replaced }: History, nowMs: number): ReplacedVersions {
 }
 
 /**
- * Returns the history of a set after it has merged all of another one, which both are `asOf` now.
- * An absence of either set remains, unless the other set is its witness.
+ * Returns a replica's history after it has merged all records of another replica. Both histories
+ * must be current (see `getHistoryAsOf`). An absence on either side remains unless the other side
+ * is its witness.
  *
- * Two sets that have both been out of touch learn nothing from each other about the rest of the
- * cluster. They count as in touch only once they have stayed together (`hasStayed`): otherwise two
- * old machines that are switched on for some minutes each month would never be absent.
+ * Two replicas that have both been out of sync learn nothing from each other about the rest of the
+ * cluster. They count as in sync only once they have stayed connected for a while
+ * (`hasStayedConnected`). Otherwise two old machines that are switched on for a few minutes each
+ * month would never be considered absent.
  */
 export function mergedHistory(
   own: History,
@@ -161,8 +182,9 @@ function mergedAbsence(own: History, other: History): Absence | undefined {
 }
 
 /**
- * An absence lapses when no witness has come for 30 days: the set is then the cluster, and a
- * witness for those that are still away. One that only a fast clock has made ends with its repair.
+ * Returns the absence if it still applies. An absence expires after 30 days without a witness: the
+ * replica is then treated as the cluster, and becomes a witness for nodes that are still away. An
+ * absence caused only by a fast clock ends when the clock is corrected.
  */
 function remaining(absence: Absence | undefined, nowMs: number): Absence | undefined {
   if (absence === undefined || nowMs - absence.toMs > DELETIONS_KEPT_MS) return undefined
@@ -180,7 +202,7 @@ const parseMembers = shaped({
 const parseAbsence = shaped({ fromMs: 'integer', toMs: 'integer' })
 const parseHorizon = shaped({ certainMs: 'integer', lowestMs: 'integer', ranMs: 'integer' })
 
-/** Parses a history from a file or another node. Undefined if there is none: 0.2.0 writes none. */
+/** Parses a history from a file or a peer. Returns undefined if there is none, as with 0.2.0. */
 export function parseHistory(value: unknown): History | undefined {
   const members = parseMembers(value)
   if (members === undefined) return undefined

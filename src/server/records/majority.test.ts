@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { FakeCluster, keysOf, TENANT } from '../../../test/support/record-cluster.ts'
 
-/** Three members. Each coordinates for itself, as when they disagree about who is the oldest. */
+/**
+ * Starts three members that each act as coordinator, as if they disagreed about which is oldest.
+ */
 async function members() {
   const cluster = new FakeCluster()
   const nodes = []
@@ -13,7 +15,7 @@ async function members() {
 const take = async (node, owner) =>
   node.compareAndSet(TENANT, 'name', (held) => (held ? undefined : { value: { owner } }))
 
-/** Calls `step` before a node accepts its next decision with records. */
+/** Calls `step` before a node accepts its next proposal that has records. */
 function beforeAccepting({ majority: { voter } }, step) {
   const accept = voter.accept.bind(voter)
   voter.accept = async (decision, after) => {
@@ -25,7 +27,7 @@ function beforeAccepting({ majority: { voter } }, step) {
   }
 }
 
-test('Majority: a write that only a minority has accepted is in force nowhere', async () => {
+test('Consensus: a write accepted by only a minority is not applied on any node', async () => {
   const { cluster, nodes } = await members()
   const [a, b] = nodes
   beforeAccepting(a, () => cluster.cut('a'))
@@ -37,7 +39,7 @@ test('Majority: a write that only a minority has accepted is in force nowhere', 
   expect(a.get(TENANT, 'name').value).toEqual({ owner: 'b' })
 })
 
-test('Majority: the next node completes a decision that no push has delivered', async () => {
+test('Consensus: the next proposer completes a committed write that was never pushed', async () => {
   const { cluster, nodes } = await members()
   const [a, b, c] = nodes
   cluster.cut('c')
@@ -49,7 +51,7 @@ test('Majority: the next node completes a decision that no push has delivered', 
   expect(c.get(TENANT, 'name').value).toEqual({ owner: 'a' })
 })
 
-test('Majority: a decision that is overtaken on its way is refused', async () => {
+test('Consensus: an in-flight proposal is rejected once a higher ballot supersedes it', async () => {
   const { cluster, nodes } = await members()
   const [a, b, c] = nodes
   cluster.cut('b')

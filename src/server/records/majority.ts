@@ -16,10 +16,15 @@ import {
   parseStamp,
 } from './voter.ts'
 
-/** Longer than for other calls, because a node may have to fetch records before it accepts. */
+/**
+ * Longer than the default RPC timeout, because a voter may have to pull records before it accepts.
+ */
 const ACCEPT_TIMEOUT_MS = 5_000
 
-/** Asks a node for its vote. With a stamp, it first promises to take part in no lower one. */
+/**
+ * Asks a voter for its state. With a ballot (`stamp`) this is the Paxos prepare request: the voter
+ * first promises to reject lower ballots.
+ */
 const POLL = defineCall<{ readonly stamp?: Stamp | undefined }, Vote>({
   name: 'majority.poll',
   parse: (body) => {
@@ -30,7 +35,7 @@ const POLL = defineCall<{ readonly stamp?: Stamp | undefined }, Vote>({
   merge: 'primary',
 })
 
-/** Asks a node to accept a decision (`Voter.accept`). */
+/** The Paxos accept request: asks a voter to accept a proposal (see `Voter.accept`). */
 const ACCEPT = defineCall<
   { readonly decision: Decision; readonly after?: Stamp | undefined },
   Vote
@@ -55,40 +60,42 @@ export interface MajorityOptions {
   readonly sharing: { pull(nodeId: string): Promise<unknown> }
 }
 
-/** What a node has found out by asking the others. */
+/** The result of polling the voters. */
 export interface Poll {
   readonly votes: readonly Vote[]
-  /** The decision with the highest stamp; undefined if none of the nodes has any. */
+  /** The accepted proposal with the highest ballot, or undefined if no voter has accepted any. */
   readonly latest: Decision | undefined
   readonly members: readonly string[]
   readonly hasMajority: boolean
 }
 
-/** The nodes that take part in a decision, and the last decision, which is known to hold. */
+/** The voters taking part in a round, and the last proposal known to be committed. */
 interface Round {
   readonly votes: readonly Vote[]
   readonly last: Decision
 }
 
 /**
- * Makes decisions that must be made once, with the consent of a majority of the members. It is
- * Paxos for a single value, the last decision. There is no log: the records are the state, and a
- * node that has missed a decision pulls them.
+ * Reaches consensus among the voting members on writes that must happen only once. It is a Paxos
+ * variant that replicates a single value, the latest proposal. There is no log: the records are the
+ * state, and a node that has missed a commit pulls them.
  *
- *     poll ─▶ a majority? ─▶ promise ─▶ pull ─▶ repeat the last decision ─▶ accept ─▶ write
- *                            └───── only if another node has decided since ─────┘
+ *     poll ─▶ quorum? ─▶ prepare ─▶ pull ─▶ re-propose the last value ─▶ accept ─▶ apply
+ *                        └── only if another node has proposed since ──┘
  *
- * What is guaranteed: decisions have one order, and each is drafted from the records of all before
- * it. Its records take effect only when a majority has it on disk, so none is taken back. This
- * holds under any partition, crash and clock, because only answers count, never gossip or time. A
- * decision that fails after `accept` began may still be completed by the next one. The members
- * change by decisions too, so a minority cannot change them.
+ * Guarantees: commits are totally ordered, and each proposal is built from the records of all
+ * earlier commits. Its records take effect only once a quorum has persisted it, so nothing is ever
+ * rolled back. This holds under any partition, crash or clock skew, because only votes count, never
+ * gossip or time. A proposal that fails after the accept phase has begun may still be completed by
+ * the next proposer. Membership changes also go through consensus, so a minority cannot change the
+ * voter set.
  *
- * It does not hold where the nodes cannot know better: while nodes before 0.4.0 decide, after
- * `forgetAbsent` on one side of a partition, after a `state_dir` was set back to an older copy or
- * most of them were lost, and for a node with an empty one that finds no sign of its cluster.
+ * The guarantees do not hold where the nodes lack the information to uphold them: while a node
+ * before 0.4.0 is the coordinator, after `removeAbsentMembers` on one side of a partition, after a
+ * `state_dir` was rolled back to an older copy or most of them were lost, and for a node with an
+ * empty `state_dir` that finds no trace of its cluster.
  *
- * A node that has never had a peer needs none of this, and stores nothing.
+ * A node that has never had a peer skips consensus and stores nothing.
  */
 export class Majority {
   readonly voter: Voter
@@ -96,21 +103,25 @@ export class Majority {
     handler(POLL, async ({ stamp }) => this.vote(stamp)),
     handler(ACCEPT, async ({ decision, after }) => this.accept(decision, after)),
   ]
-  /** The newest poll; undefined before the first. */
+  /** The most recent poll result, or undefined before the first poll. */
   polled: Poll | undefined
   isStopping = false
   /** See `Vote.isInDoubt`. */
   isInDoubt = (): boolean => false
   private readonly options: MajorityOptions
   private readonly rounds = new SerialQueue()
-  /** The last decision of this process, as long as it knows of no later one. */
+  /** The last proposal that this process committed, as long as it knows of no later one. */
   private own: Decision | undefined
-  /** The highest term that this process has taken. */
+  /** The highest term that this process has used. */
   private term = 0
-  /** The members as far as this node has heard. Without a decision, all of them have to answer. */
+  /**
+   * The voter set as last observed. Until a first proposal is committed, all of them must respond.
+   */
   private heard: readonly string[] = []
   private isJoining = true
-  /** The nodes that did not answer their last poll. A decision does not wait for them again. */
+  /**
+   * The nodes that did not respond to their last poll. The next proposal does not wait for them.
+   */
   private readonly silent = new Set<string>()
 
   constructor(options: MajorityOptions) {
@@ -118,31 +129,34 @@ export class Majority {
     this.voter = new Voter(options)
   }
 
-  /** The last decision of this node: it has the records of that one and of all before it. */
+  /**
+   * The ballot of this node's last commit. The node has the records of that and all earlier
+   * commits.
+   */
   get stamp(): Stamp | undefined {
     return this.own?.stamp
   }
 
-  /** The nodes that count, as far as this one knows. */
+  /** The voting members, as far as this node knows. */
   get members(): readonly string[] {
     const latest = latestOf([this.voter.saved.accepted, this.polled?.latest])
     return latest?.members ?? (this.heard.length > 0 ? this.heard : [this.options.nodeId])
   }
 
-  /** The other nodes that gossip knows, except those that have left. */
+  /** Returns the peers known to gossip, except those that have left. */
   others(): ClusterNode[] {
     const { nodeId, nodes, isShared } = this.options
     const isOther = (node: ClusterNode) => node.id !== nodeId && reportedStatus(node) !== 'left'
     return isShared ? [...nodes()].filter(isOther) : []
   }
 
-  /** The ids of the reachable nodes that vote, this one first. */
+  /** Returns the IDs of the reachable nodes that support voting, starting with the local node. */
   voters(): string[] {
     const able = this.others().filter((node) => node.status === 'reachable' && votes(node))
     return [this.options.nodeId, ...able.map(({ id }) => id)]
   }
 
-  /** Asks the nodes where they stand, and changes nothing there. Never rejects. */
+  /** Asks the voters for their state without changing it. Never rejects. */
   async poll(ids = this.voters()): Promise<Poll> {
     if (this.isJoining && this.options.replica.isSettled) this.noteNeighbours()
     const answers = await this.ask(ids, undefined)
@@ -155,9 +169,9 @@ export class Majority {
   }
 
   /**
-   * Calls `draft` when this node has the records of all earlier decisions, and resolves with its
-   * versions once they are decided and in force here. Rejects with a RecordError: after `minority`
-   * nothing was decided, and after `not-confirmed` the outcome is open.
+   * Calls `draft` once this node has the records of all earlier commits, and resolves with the
+   * drafted versions once they are committed and applied locally. Rejects with a RecordError:
+   * `minority` means that nothing was committed, and `not-confirmed` that the outcome is unknown.
    */
   async decide(draft: () => readonly SharedRecord[]): Promise<readonly SharedRecord[]> {
     return this.rounds.run(async () => {
@@ -171,7 +185,10 @@ export class Majority {
     })
   }
 
-  /** Brings the nodes up to date, and the members (`nextMembers`). Rejects like `decide`. */
+  /**
+   * Brings lagging voters up to date and updates the voter set (see `computeNextMembers`). Rejects
+   * like `commit`.
+   */
   async review(): Promise<void> {
     await this.rounds.run(async () => {
       const poll = await this.poll()
@@ -179,7 +196,7 @@ export class Majority {
     })
   }
 
-  /** Makes the nodes that answer the only members, even if they are a minority. */
+  /** Makes the responding nodes the only members, even if they are not a quorum. */
   async forgetAbsent(): Promise<readonly string[]> {
     return this.rounds.run(async () => {
       const poll = await this.poll()
@@ -191,7 +208,10 @@ export class Majority {
     })
   }
 
-  /** Notes the nodes among which this one has started, so that it never begins without them. */
+  /**
+   * Records the peers seen during startup, so that this node never bootstraps a voter set without
+   * them.
+   */
   private noteNeighbours(): void {
     const others = this.others().flatMap((node) => (votes(node) ? node.id : []))
     this.heard = [...new Set([...this.heard, this.options.nodeId, ...others])]
@@ -203,7 +223,10 @@ export class Majority {
     return poll.hasMajority || this.silent.size === 0 ? poll : this.poll()
   }
 
-  /** Undefined on a node that is alone and has always been. */
+  /**
+   * Starts a round, running the prepare phase if needed. Returns undefined on a node that has
+   * always been alone.
+   */
   private async open(poll: Poll): Promise<Round | undefined> {
     if (!poll.hasMajority) throw minority(poll)
     if (isAlone(poll)) return undefined
@@ -213,13 +236,15 @@ export class Majority {
   }
 
   /**
-   * Shuts out the node that decided before, and completes its last decision, which may or may not
-   * have reached a majority. With `forced`, those are the members from now on.
+   * Runs Paxos phase 1. It fences off the previous proposer and completes its last proposal, which
+   * may or may not have reached a quorum. If `forcedMembers` is given, it becomes the new voter
+   * set.
    */
   private async takeOver({ votes: asked }: Poll, forced?: readonly string[]): Promise<Round> {
     const { nodeId, nowMs, sharing } = this.options
     this.own = undefined
-    // The time only makes it likely that a cluster which began anew outranks a node of the old one.
+    // Terms start from the wall clock only to make it likely that a rebuilt cluster outranks a node
+    // of the old one. Safety does not depend on it.
     const terms = asked.map(({ promised }) => promised?.term ?? 0)
     this.term = Math.max(Math.floor(nowMs()) - 1, this.term, ...terms) + 1
     const stamp = { term: this.term, nodeId, count: 0 }
@@ -241,12 +266,16 @@ export class Majority {
     return this.propose(round, { members, records: [] })
   }
 
-  /** Changes the members in two decisions. The first needs the majorities of both lists. */
+  /**
+   * Changes the voter set by joint consensus, in two proposals. The first needs a quorum of both
+   * the old and the new set.
+   */
   private async change(poll: Poll, edit: (members: readonly string[]) => readonly string[]) {
     const opened = await this.open(poll)
     if (opened === undefined) return
     const former = opened.last.members
-    // A node is added only after it has accepted a decision: one that cannot would block the next.
+    // Add a node only after it has accepted a proposal. A node that cannot accept would block the
+    // next one.
     const round = await this.propose(opened, { members: former, records: [] })
     const able = idsOf(round.votes)
     const isCounted = (vote: Vote) => able.includes(vote.nodeId) || vote.phase === 'stopping'
@@ -256,7 +285,7 @@ export class Majority {
     await this.propose(joint, { members, records: [] })
   }
 
-  /** Resolves when a majority has accepted the decision that follows `last`. */
+  /** Runs Paxos phase 2. Resolves once a quorum has accepted the proposal that follows `last`. */
   private async propose({ votes: asked, last }: Round, content: Omit<Decision, 'stamp'>) {
     const { nodeId, calls } = this.options
     const decision = { ...content, stamp: { ...last.stamp, count: last.stamp.count + 1 } }
@@ -290,7 +319,10 @@ export class Majority {
     return { votes: answers, latest, members, hasMajority: isEnough && this.agreesWithOlder() }
   }
 
-  /** Among nodes before 0.4.0, which do not vote, their rule holds too: gossip lists a majority. */
+  /**
+   * Nodes before 0.4.0 do not vote. While any are present, their rule must hold too: gossip must
+   * report a majority of nodes as reachable.
+   */
   private agreesWithOlder(): boolean {
     const others = this.others()
     if (others.every(votes)) return true
@@ -304,7 +336,10 @@ export class Majority {
     return this.vote(undefined)
   }
 
-  /** Only a node that takes over needs the records of the last decision. */
+  /**
+   * Builds this node's vote. Only a prepare response needs all records of the accepted proposal, so
+   * other responses truncate them.
+   */
   private async vote(stamp: Stamp | undefined): Promise<Vote> {
     const { voter, options } = this
     if (stamp !== undefined) await voter.promise(stamp)
@@ -324,8 +359,9 @@ export class Majority {
 }
 
 /**
- * Whether the members should change, or a node lacks the last decision. A decision with records is
- * followed by an empty one, or a node that takes over months later would write them again.
+ * Whether the voter set needs to change or a voter is missing the latest proposal. A proposal with
+ * records must also be followed by an empty one, or a proposer that takes over months later would
+ * apply those records again.
  */
 export function needsReview(poll: Poll): boolean {
   const { votes: answers, latest, members, hasMajority } = poll
@@ -336,7 +372,7 @@ export function needsReview(poll: Poll): boolean {
   return answers.some(lags) || !areSame(nextMembers(members, answers), members)
 }
 
-/** Whether the release of a node takes part in decisions. */
+/** Whether a node's release takes part in consensus. */
 export function votes({ features }: ClusterNode): boolean {
   return features.has('votes')
 }
@@ -346,7 +382,7 @@ function isAlone({ latest, members, votes: answers }: Poll): boolean {
   return latest === undefined && members.length === 1 && isOnlyOne
 }
 
-/** Says in a sentence why a node has no majority. */
+/** Explains in one sentence why the node has no quorum. */
 export function whyMinority({ members, votes: answers }: Poll): string {
   const absent = absentOf(members, answers)
   if (absent.length === 0) return 'the node has not found all of its cluster'
@@ -375,7 +411,7 @@ function areSame(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((id, i) => id === other[i])
 }
 
-/** Runs a task for all items at once, and returns the results of those that succeed. */
+/** Runs a task for all items concurrently and returns the results of those that succeed. */
 async function fulfilled<Item, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,

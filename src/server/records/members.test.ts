@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
 import { isQuorum, nextMembers } from './members.ts'
 
-/** `a` serves, `a>b` was a and is b; then `?` starts, `!` stops, `0` is empty, `~` has no disk. */
+/**
+ * Parses a vote notation. `a` is a serving node, and `a>b` is node b that was formerly a. Suffixes:
+ * `?` starting, `!` stopping, `0` no accepted proposal, `~` no disk.
+ */
 const votesOf = (words) =>
   words.split(' ').map((word) => {
     const ids = word.match(/[a-z]/g)
@@ -24,7 +27,7 @@ test.each([
   ['a', 'abc', 'a', false],
   ['a', 'abc', 'b c', false],
   ['a', 'abc', 'a c', true],
-])('isQuorum: of %s, formerly "%s", the votes %s are %s', (members, former, votes, expected) => {
+])('isQuorum: with members %s, former members "%s" and votes %s, returns %s', (members, former, votes, expected) => {
   const decision = { members: members.split(''), former: former ? former.split('') : undefined }
   expect(isQuorum(decision, votesOf(votes))).toBe(expected)
 })
@@ -40,6 +43,6 @@ test.each([
   ['a', 'a a>x a>y', 'axy'],
   ['ab', 'a~ b~ c', 'c'],
   ['a', 'a~ b~', 'ab'],
-])('nextMembers: %s with the votes %s become %s', (members, votes, expected) => {
+])('computeNextMembers: members %s with votes %s become %s', (members, votes, expected) => {
   expect(nextMembers(members.split(''), votesOf(votes)).join('')).toBe(expected)
 })

@@ -1,33 +1,38 @@
 import type { Decision, Vote } from './voter.ts'
 
-/** More nodes than this do not count, so that a decision always fits in a call. */
+/** The maximum size of the voter set, so that a proposal always fits in one RPC. */
 const MEMBERS_MAX = 255
 
 /**
- * The member for which a node votes. A node that was restarted under a new id votes for the id
- * that its `state_dir` had before. It never votes for two, so a copied directory adds no vote.
+ * Returns the member that a vote counts for. A node restarted under a new ID votes as the ID that
+ * its `state_dir` had before. A vote never counts for two members, so a copied directory adds no
+ * votes.
  */
 export function memberOf({ ids }: Vote, members: readonly string[]): string | undefined {
   return ids.findLast((id) => members.includes(id))
 }
 
-/** The members for which none of the nodes votes. */
+/** Returns the members that are not represented by any vote. */
 export function absentOf(members: readonly string[], votes: readonly Vote[]): string[] {
   const present = new Set(votes.map((vote) => memberOf(vote, members)))
   return members.filter((id) => !present.has(id))
 }
 
-/** Whether more than half of the members are present, or half of them with the first one. */
+/**
+ * Whether more than half of the members are present. If exactly half are, the first member breaks
+ * the tie.
+ */
 export function isMajority(members: readonly string[], absent: readonly string[]): boolean {
   const lead = members.length - 2 * absent.length
   return lead > 0 || (lead === 0 && !absent.includes(members[0] as string))
 }
 
 /**
- * Whether the nodes may decide for the members, and during a change also for the former members.
+ * Whether the votes form a quorum of the members and, during a membership change, of the former
+ * members too.
  *
- * A node that holds no decision may have lost its `state_dir`, and with it a vote that it gave to
- * the other side of a partition. So it counts only if no member at all is absent.
+ * A node that has accepted no proposal may have lost its `state_dir`, along with a vote that it
+ * cast on the other side of a partition. Its vote therefore counts only if no member is absent.
  */
 export function isQuorum(
   { members, former }: Pick<Decision, 'members' | 'former'>,
@@ -40,12 +45,13 @@ export function isQuorum(
 }
 
 /**
- * Returns who should count, given the nodes that have answered. Members keep their order.
+ * Computes the next voter set from the nodes that responded. Existing members keep their order.
  *
- * - A node that serves is added, and one that stops is dropped. If all stop, nothing changes.
- * - A node without a `state_dir` counts only in a cluster in which no node has one.
- * - An absent member stays, since it may only be cut off. Each added node takes the place of one,
- *   and so many more are dropped that those who are present remain a majority.
+ * - A serving node is added and a stopping node is removed. If all nodes are stopping, nothing
+ *   changes.
+ * - A node without a `state_dir` is a voter only if no node in the cluster has one.
+ * - An absent member stays, since it may only be partitioned. Each added node replaces one absent
+ *   member, and further absent members are removed as needed to keep the present nodes a majority.
  */
 export function nextMembers(members: readonly string[], votes: readonly Vote[]): readonly string[] {
   const needsDisk = votes.some(({ hasDisk }) => hasDisk)

@@ -6,7 +6,10 @@ import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
 import { allUntil, covers, joined } from './replaced-versions.ts'
 
-/** Sets that were all out of touch count as a cluster again after running together for so long. */
+/**
+ * Replicas that were all out of sync count as a cluster again after staying connected for this
+ * long.
+ */
 const STAYED_MS = 3_600_000
 
 interface OwnHistoryOptions {
@@ -14,19 +17,19 @@ interface OwnHistoryOptions {
   readonly clock: Pick<ClusterClock, 'read'>
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
   readonly logger: Logger
-  /** Saves `value`. It is called for changes that should not wait for the next write. */
+  /** Persists `value`. Called for changes that should not wait for the next record write. */
   readonly save: () => Promise<unknown>
 }
 
-/** The History of this node's records, and the events that change it. */
+/** Maintains the History of the local replica. */
 export class OwnHistory {
-  /** As it is saved, without the absence that may be under way. */
+  /** The history as persisted, which excludes any ongoing absence. */
   value: History
   private readonly options: OwnHistoryOptions
-  /** In monotonic time: the last tick, and the first meeting that left the set out of touch. */
+  /** Monotonic times of the last tick, and of the first merge that left the replica out of sync. */
   private tickedMs: number
   private metMs: number | undefined
-  /** The highest counter of this node's versions without an end. */
+  /** The highest counter among this node's versions that have no expiry. */
   private ownCounter = 0
 
   constructor(options: OwnHistoryOptions) {
@@ -36,8 +39,8 @@ export class OwnHistory {
   }
 
   /**
-   * The time for versions and for the history: that of the cluster, even if this node's clock is
-   * wrong. If the clocks dispute, it is the earliest that does not precede the last agreement.
+   * The time used for versions and history. It is the cluster's time, even if the local clock is
+   * wrong. If the clocks disagree, it is the earliest candidate that is not before the last sync.
    */
   get nowMs(): number {
     const { earliestMs, latestMs } = this.options.clock.read()
@@ -52,16 +55,17 @@ export class OwnHistory {
     return isInTouch(this.value, this.nowMs)
   }
 
-  /** What ended before this time may be destroyed (see Horizon). */
+  /** Data that expired before this time may be purged (see GcWatermark). */
   get certainMs(): number {
     return this.value.horizon?.certainMs ?? 0
   }
 
-  /** Takes over a saved history. Older releases noted only when they last ran. */
+  /** Restores a persisted history. Older releases stored only the time at which they last ran. */
   resume(saved: History, savedAtMs: number): void {
     const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
     this.value = { ...saved, agreedAtMs, replaced: saved.replaced ?? allUntil(savedAtMs) }
-    // A lone node has no other way to tell its operator that its clock may be wrong.
+    // A single node has no other clock to compare with, so this is its only way to warn about a
+    // wrong one.
     const stoppedMs = this.options.timers.dateMs() - savedAtMs
     if (stoppedMs >= -SKEW_MAX_MS && stoppedMs <= DELETIONS_KEPT_MS) return
     const when = stoppedMs < 0 ? 'at a later time than now' : 'more than 30 days ago'
@@ -69,7 +73,7 @@ export class OwnHistory {
     this.options.logger.warn(`by its clock, the node last ran ${when}; check the clock`, about)
   }
 
-  /** Counts the time that the node has run. */
+  /** Advances the GC watermark by the uptime since the last tick. */
   tick(): void {
     const [lastMs, nowMs] = [this.tickedMs, this.options.timers.nowMs()]
     this.tickedMs = nowMs
@@ -77,7 +81,7 @@ export class OwnHistory {
     this.value = { ...this.value, horizon }
   }
 
-  /** The set has merged all of another one. */
+  /** Records that the replica has merged all records of another replica. */
   agree(other: History): void {
     const { nowMs } = this
     const runningMs = this.options.timers.nowMs()
@@ -89,7 +93,7 @@ export class OwnHistory {
     if (this.outline(nowMs) !== before) void this.options.save()
   }
 
-  /** The set has taken a version, in place of `previous` if it had one. */
+  /** Records that the replica has stored a version, replacing `previous` if there was one. */
   took(record: SharedRecord, previous: SharedRecord | undefined): void {
     if (record.nodeId === this.options.nodeId && record.keptUntilMs === undefined) {
       this.ownCounter = Math.max(this.ownCounter, record.counter)
@@ -101,8 +105,9 @@ export class OwnHistory {
   }
 
   /**
-   * The time for a new version. It does not go back with the clock: not behind the last agreement,
-   * and for a version without an end not behind this node's earlier ones (ReplacedVersions).
+   * Returns the timestamp for a new version. Even if the clock goes back, it is never before the
+   * last sync. For a version without an expiry, it is also after this node's earlier versions, as
+   * ReplacedVersions requires.
    */
   versionMs(hasEnd: boolean): number {
     const { agreedAtMs = 0, replaced } = this.value
@@ -111,7 +116,10 @@ export class OwnHistory {
     return Math.max(this.nowMs, agreedAtMs, lastCounter + 1)
   }
 
-  /** The history without the times that move all the while. */
+  /**
+   * Serializes the history without its constantly changing timestamps, to detect changes worth
+   * persisting.
+   */
   private outline(nowMs: number): string {
     const { sinceMs, isLone, replaced, absence } = this.value
     const isBack = isInTouch(this.value, nowMs)

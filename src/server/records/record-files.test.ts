@@ -32,18 +32,18 @@ async function written(savedAtMs = 1_000) {
 
 const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'utf8')))
 
-test.each([0, 250, 251, 500, 501])('RecordFiles: %i records are read again', async (length) => {
+test.each([0, 250, 251, 500, 501])('RecordFiles: %i records survive a write and read', async (length) => {
   const files = new RecordFiles(stateFolder(), new RecordingLogger())
   const records = Array.from({ length }, (_, index) => record(`😀${index}`))
   await files.replace({ ...content(1_000, 0), records })
   expect((await files.read(parseRecord)).records).toEqual(records)
 })
 
-test.each(['snapshot', 'log'])('RecordFiles: no flipped bit in the %s is misread', async (name) => {
+test.each(['snapshot', 'log'])('RecordFiles: a flipped bit in the %s never yields wrong data', async (name) => {
   const { read, [name]: path } = await written()
   const bytes = readFileSync(path)
   let refused = 0
-  // The ending of the last line is left out: damage there looks like a torn write.
+  // Skip the end of the last line, where corruption looks like a torn write.
   const length = bytes.length - (name === 'log' ? 32 : 0)
   for (let at = 0; at < length; at++) {
     writeFileSync(path, bytes.with(at, bytes[at] ^ 1))
@@ -51,7 +51,7 @@ test.each(['snapshot', 'log'])('RecordFiles: no flipped bit in the %s is misread
     expect(['damaged', 'abcd since 3']).toContain(outcome)
     if (outcome === 'damaged') refused += 1
   }
-  // Only a flip in the name of a checksum is harmless.
+  // The only harmless bit flip is in the name of a checksum property.
   expect(length - refused).toBe((name === 'log' ? 2 : 1) * 'checksum'.length)
 })
 
@@ -59,20 +59,20 @@ test.each([
   [[1, 2], 'line 1 of 2 was written as line 2'],
   [[0, 2], 'line 2 of 2 was written as line 3'],
   [[0, 1, 1, 2], 'line 3 of 4 was written as line 2'],
-])('RecordFiles: a log with the lines %j is refused', async (kept, message) => {
+])('RecordFiles: rejects a log with the lines %j', async (kept, message) => {
   const { log, read } = await written()
   edit(log, (text) => kept.map((index) => `${text.split('\n')[index]}\n`).join(''))
   await expect(read()).rejects.toThrow(message)
 })
 
-test('RecordFiles: a log needs its own snapshot, or a later one', async () => {
+test('RecordFiles: a log requires its own snapshot or a newer one', async () => {
   const { files, snapshot, log, read } = await written()
   const [oldSnapshot, oldLog] = [readFileSync(snapshot), readFileSync(log)]
   await files.replace(content(1_500, 7))
   await files.append([record('e')], 3_000, { sinceMs: 8 })
   const newSnapshot = readFileSync(snapshot)
   writeFileSync(snapshot, oldSnapshot)
-  await expect(read()).rejects.toThrow('it continues a later snapshot')
+  await expect(read()).rejects.toThrow('it belongs to a newer snapshot')
   rmSync(snapshot)
   await expect(read()).rejects.toThrow(/restore the directory .* records.json is missing/)
   writeFileSync(snapshot, newSnapshot)
@@ -80,19 +80,19 @@ test('RecordFiles: a log needs its own snapshot, or a later one', async () => {
   expect(await read()).toBe('abcd since 7')
 })
 
-test('RecordFiles: the log counts although the clock was set back after the snapshot', async () => {
+test('RecordFiles: applies the log even if the clock was set back after the snapshot', async () => {
   expect(await (await written(2 * YEAR_MS)).read()).toBe('abcd since 3')
 })
 
-test('RecordFiles: files that were edited open without their checksums', async () => {
+test('RecordFiles: manually edited files load once their checksums are removed', async () => {
   const { snapshot, log, read } = await written()
   for (const path of [snapshot, log]) edit(path, (text) => text.replace(/"key":"."/, '"key":"x"'))
-  await expect(read()).rejects.toThrow('remove the member "checksum"')
+  await expect(read()).rejects.toThrow('remove the "checksum" property')
   for (const path of [snapshot, log]) edit(path, (text) => text.replace(/,"checksum":"\w+"/, ''))
   expect(await read()).toBe('xxcd since 3')
 })
 
-test('RecordFiles: a crash in the first snapshot after an older release is no damage', async () => {
+test('RecordFiles: a crash during the first snapshot after an upgrade is not treated as corruption', async () => {
   const { folder, snapshot, log, read } = await written()
   writeFileSync(snapshot, JSON.stringify({ savedAtMs: 5_000, records: [] }))
   cpSync(log, `${log}.kept`)
@@ -103,7 +103,7 @@ test('RecordFiles: a crash in the first snapshot after an older release is no da
   expect(await read()).toBe('abcd since 9')
 })
 
-test('RecordFiles: a probe leaves no file, and notices a removed snapshot', async () => {
+test('RecordFiles: a probe leaves no file behind and detects a removed snapshot', async () => {
   const { folder, files, snapshot } = await written()
   await files.probe()
   expect([readdirSync(folder), files.needsSnapshot]).toEqual([

@@ -12,14 +12,14 @@ import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
 import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
 
-/** A log of up to this size is not compacted, however small the snapshot is. */
+/** The log is not compacted below this size, however small the snapshot is. */
 const LOG_BYTES_MIN = 1024 * 1024
-/** More than a file system stores inside an inode, so that the probe needs a free block. */
+/** Larger than what a filesystem can inline in an inode, so that the probe needs a free block. */
 const PROBE_BYTES = 4096
 
 const REMEDY =
-  'restore the directory from a backup, or move records.json and records.log away to begin with ' +
-  'the records of the other nodes'
+  'restore the directory from a backup, or move records.json and records.log aside to start ' +
+    'with the records of the other nodes'
 
 const parseEntry = shaped({
   atMs: 'integer',
@@ -31,26 +31,27 @@ const parseEntry = shaped({
 })
 
 /**
- * Stores the records in two files of `state_dir`:
+ * Persists the records in two files in `state_dir`:
  *
- *     records.json   a snapshot of all records; 0.2.0 can read it too
- *     records.log    one line of JSON for each write since then; a clean stop removes it
+ *     records.json   a snapshot of all records, which 0.2.0 can also read
+ *     records.log    a write-ahead log with one JSON line per write; removed on clean shutdown
  *
- * Both methods that write resolve only after the data has been synced to the disk. A crash during
- * `append` can leave a torn last line, which `read` drops: that write was never reported as saved.
- * A crash during `replace` can leave the old log beside the new snapshot. That is harmless, because
- * the records of both files are merged by version. After a full disk, the next `append` cuts off
- * the partial line.
+ * `append` and `replace` resolve only after an fsync. A crash during `append` can leave a torn last
+ * line, which `read` drops because that write was never reported as saved. A crash during `replace`
+ * can leave the old log next to the new snapshot, which is harmless because records from both files
+ * are merged by version. After a disk-full error, the next `append` truncates the partial line.
  *
- * Any other damage makes `read` reject. A node that started without one of its records might admit
- * a revoked token, and its next snapshot would erase the record for good. Three members reveal it.
- * 0.2.0 and 0.3.0 neither read nor write them, so each is checked only where it is present:
+ * Any other corruption makes `read` reject. A node that started without one of its records might
+ * accept a revoked token, and its next snapshot would erase the record permanently. Three fields
+ * detect corruption. 0.2.0 and 0.3.0 neither read nor write them, so each is checked only if
+ * present:
  *
- *     checksum     of the snapshot, and of each line           a changed byte
- *     line         the number of a line                        a missing or repeated line
- *     generation   counts snapshots; a line names its own      a snapshot that is too old
+ *     field        meaning                                     detects
+ *     checksum     of the snapshot, and of each log line       a changed byte
+ *     line         the line number                             a missing or duplicated line
+ *     generation   the snapshot number, also on each line      a snapshot that is too old
  *
- * Nothing reveals that the end of the log is missing: it looks like an earlier crash.
+ * A log with missing final lines cannot be detected, because it looks like an earlier crash.
  *
  * `append` rejects before the first `replace`, because it would overwrite the existing log.
  */
@@ -67,7 +68,7 @@ export class RecordFiles implements RecordStorage {
   private snapshotBytes = 0
   /** The highest generation in either file. */
   private generation = 0
-  /** Whether another program has cut or removed a file. Only a snapshot repairs that. */
+  /** Whether another program has truncated or removed a file. Only a new snapshot repairs that. */
   private isCut = false
 
   constructor(folder: string, logger: Logger) {
@@ -80,15 +81,18 @@ export class RecordFiles implements RecordStorage {
   }
 
   /**
-   * A snapshot is due when the log has outgrown the last one. This keeps the cost of snapshots in
-   * proportion to the bytes that were appended, however many records there are.
+   * A snapshot is due once the log is larger than the last snapshot. This keeps the cost of
+   * compaction proportional to the bytes appended, regardless of the number of records.
    */
   get needsSnapshot(): boolean {
     if (this.isCut || this.snapshotBytes === 0) return true
     return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
   }
 
-  /** Rejects with a StateFileError. */
+  /**
+   * Reads the snapshot and the log. Rejects with a StateFileError if either is unreadable or
+   * corrupt.
+   */
   async read(parse: RecordParser): Promise<SavedRecords | undefined> {
     const saved = await this.readSnapshot(parse)
     const logged = await this.readLog(parse)
@@ -97,15 +101,15 @@ export class RecordFiles implements RecordStorage {
     if (last === undefined) return saved
     if (saved === undefined) throw this.log.damaged('its snapshot records.json is missing')
     if ((saved.generation ?? this.generation) < this.generation) {
-      throw this.log.damaged('it continues a later snapshot than records.json')
+      throw this.log.damaged('it belongs to a newer snapshot than records.json')
     }
     const isLogNewer =
       last.generation === undefined
         ? last.atMs >= saved.savedAtMs
         : last.generation === saved.generation
     if (!isLogNewer && saved.savedAtMs - last.atMs > DELETIONS_KEPT_MS) {
-      // Only 0.2.0 writes a snapshot and leaves the log in place. It has run for so long that it
-      // may have forgotten deletions, and the log would bring those records back.
+      // Only 0.2.0 writes a snapshot and leaves the log in place. It ran long enough for tombstones
+      // to expire, so replaying the log could resurrect deleted records.
       this.logger.warn('log of records ignored: far older than the snapshot', {
         path: this.logPath,
       })
@@ -119,9 +123,9 @@ export class RecordFiles implements RecordStorage {
   }
 
   async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
-    if (this.snapshotBytes === 0) throw new Error('the first snapshot is not written yet')
+    if (this.snapshotBytes === 0) throw new Error('the first snapshot has not been written yet')
     await this.noticeCut()
-    if (this.isCut) throw new Error('another program has removed or cut the files')
+    if (this.isCut) throw new Error('another program has removed or truncated the files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
     const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
@@ -149,9 +153,10 @@ export class RecordFiles implements RecordStorage {
   }
 
   /**
-   * Writes a new file, because a full disk may still take an append into the log's last block. The
-   * bytes are random, because some file systems compress. The file is not synced: the space is
-   * reserved by the time it is closed, and so the probe rarely reaches the device.
+   * Checks that the disk is writable. It creates a new file, because a full disk may still accept
+   * an append into the log's last block. The bytes are random because some filesystems compress.
+   * There is no fsync: the space is reserved by the time the file is closed, so the probe rarely
+   * reaches the device.
    */
   async probe(): Promise<void> {
     try {
@@ -172,7 +177,7 @@ export class RecordFiles implements RecordStorage {
     if (content === undefined) return undefined
     const { savedAtMs, history, records, generation } = content
     if (!Array.isArray(records)) throw this.snapshot.damaged('it has no list of records')
-    if (typeof savedAtMs !== 'number') throw this.snapshot.damaged('it has no time savedAtMs')
+    if (typeof savedAtMs !== 'number') throw this.snapshot.damaged('it has no savedAtMs timestamp')
     const parsed = records.map((written, index) => {
       const record = parse(written)
       if (record !== undefined) return record
@@ -221,12 +226,14 @@ interface LogEntry {
   readonly records: readonly SharedRecord[]
 }
 
-/** A crash leaves a line without its end, or with blocks of zeros that were never written. */
+/**
+ * Whether a line is a torn write: a crash leaves it incomplete, or with unwritten blocks of zeros.
+ */
 function isTorn(line: string): boolean {
   return !endsWithChecksum(line) || line.includes('\0')
 }
 
-/** 0 for a missing file. */
+/** Returns the size of a file, or 0 if it does not exist. */
 async function sizeOf(path: string): Promise<number> {
   try {
     return (await stat(path)).size

@@ -1,19 +1,20 @@
-/** A kind of shared record, whose values have the type `Value`. */
+/** A kind of replicated record whose values have the type `Value`. */
 export interface RecordKind<Value extends object> {
-  /** Identifies the kind in files and on the wire, in every release. */
+  /** Identifies the kind in files and on the wire. Must not change between releases. */
   readonly name: string
-  /** Validates a value from another node or from storage; undefined if it is malformed. */
+  /** Validates a value from a peer or from storage. Returns undefined if it is malformed. */
   readonly parse: (value: unknown) => Value | undefined
-  /** How many records of this kind may be in force. A write beyond that is refused. */
+  /** The maximum number of active records of this kind. Writes beyond it are rejected. */
   readonly budget: number
   /** Whether values contain private keys. A backup exports such records only encrypted. */
   readonly hasPrivateKeys?: boolean
   /**
-   * Whether a record of this kind takes access away. A node whose clock is far off refuses other
-   * records that have an end, but never these. Take their times from `RecordStore.time`.
+   * Whether records of this kind revoke access. A node with a badly skewed clock rejects other
+   * records that have an expiry, but never these. Take their timestamps from
+   * `RecordStore.getClusterTime`.
    */
   readonly takesAccessAway?: boolean
-  /** Returns the tenant that owns a record. The record is deleted with that tenant. */
+  /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
   tenantOf?(key: string, value: Value): string
 }
 
@@ -21,31 +22,31 @@ export function defineRecordKind<Value extends object>(kind: RecordKind<Value>):
   return kind
 }
 
-/** A record that is in force: it is neither deleted nor expired. */
+/** An active record, which is neither deleted nor expired. */
 export interface LiveRecord<Value> {
   readonly key: string
   readonly value: Value
-  /** When it ends, in milliseconds since 1970; undefined for never. */
+  /** When the record expires (Unix time in ms). Undefined means never. */
   readonly expiresAtMs?: number | undefined
 }
 
-/** The new content of a record. Without a value, the record is deleted. */
+/** The new content of a record. Omit `value` to delete the record. */
 export interface Replacement<Value> {
   readonly value?: Value
   readonly expiresAtMs?: number | undefined
   /**
-   * Makes the version follow the previous one by this much, whatever the time. Of two changes that
-   * nodes make to the same version, the larger step wins, and not the later clock.
+   * Sets the version counter to the previous one plus this step, instead of the current time. If
+   * two nodes change the same version concurrently, the larger step wins rather than the later
+   * clock.
    */
   readonly step?: number | undefined
 }
 
-/** The part of a process that enforces a kind of record. */
+/** Enforces one kind of record within a process. */
 export interface RecordHandler {
   readonly kind: RecordKind<object>
   /**
-   * Called when any node has changed a record. `record` is undefined if it was deleted or has
-   * expired.
+   * Called when any node changes a record. `record` is undefined if it was deleted or has expired.
    */
   changed(key: string, record: LiveRecord<object> | undefined): void
 }

@@ -1,20 +1,20 @@
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { RecordStore } from './record-store.ts'
 
-/** Registers the metrics of the records of a node. */
+/** Registers the record store's metrics. */
 export function measureRecords(metrics: Metrics, records: RecordStore): void {
   const byKind = (reading: 'count' | 'budget') => () =>
     records.readings().kinds.map((of) => ({ labels: { kind: of.kind }, value: of[reading] }))
-  metrics.gauge('piko_records', 'Shared records that are in force, by kind.', byKind('count'))
-  metrics.gauge('piko_records_budget', 'How many records of a kind there may be.', byKind('budget'))
+  metrics.gauge('piko_records', 'Number of active replicated records, by kind.', byKind('count'))
+  metrics.gauge('piko_records_budget', 'Maximum number of active records, by kind.', byKind('budget'))
   metrics.gauge(
     'piko_records_unsaved',
-    'Changed records that are not in state_dir yet.',
+    'Number of changed records not yet persisted to state_dir.',
     () => records.readings().unsaved,
   )
   metrics.counterOf(
     'piko_records_save_failures_total',
-    'Writes of records to state_dir that failed. They are repeated every 2 s.',
+    'Failed writes of records to state_dir. Writes are retried every 2 s.',
     () => records.readings().failures,
   )
   metrics.gauge(

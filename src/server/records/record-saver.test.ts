@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { LogWatch } from '../../../test/support/log-watch.ts'
 import { RecordSaver } from './record-saver.ts'
 
-test('RecordSaver: a save that failed is repeated after 2 s, without a new change', async () => {
+test('RecordSaver: retries a failed save after 2 s even without a new change', async () => {
   const append = vi.fn(async () => {}).mockRejectedValueOnce(new Error('the disk is full'))
   const storage = { path: 'records', needsSnapshot: false, append }
   const logger = new LogWatch()
@@ -22,7 +22,7 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
   expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
 })
 
-test('RecordSaver: a history that follows a drop is saved only with the snapshot', async () => {
+test('RecordSaver: after records are dropped, persists the new history only with the snapshot', async () => {
   const append = vi.fn(async () => {})
   const storage = { append, replace: async () => Promise.reject(new Error('the disk is full')) }
   const absent = { sinceMs: 0, absence: { fromMs: 1, toMs: 2 } }

@@ -5,27 +5,30 @@ import type { Fault } from '../problems/problem-list.ts'
 import type { History } from './history.ts'
 import { type SharedRecord, type RecordParser, idOf } from './record.ts'
 
-/** Everything that a node saves about its records. */
+/** The record store state that a node persists. */
 export interface SavedRecords {
-  /** The last time at which the node is known to have run, in milliseconds since 1970. */
+  /** The last time at which the node is known to have been running (Unix time in ms). */
   readonly savedAtMs: number
   readonly history: History
   readonly records: readonly SharedRecord[]
 }
 
-/** Stores records so that they survive a stop of all nodes. Calls must not overlap. */
+/** Persists records so that they survive a full cluster restart. Calls must not overlap. */
 export interface RecordStorage {
-  /** Names the storage in log messages. */
+  /** Identifies the storage in log messages. */
   readonly path: string
-  /** Whether the storage should be rewritten with `replace`, usually because its log is long. */
+  /** Whether the storage should be compacted with `replace`, usually because its log has grown. */
   readonly needsSnapshot: boolean
-  /** Resolves with undefined if nothing was saved yet. Rejects if any part cannot be read. */
+  /**
+   * Loads the persisted state, or resolves with undefined if there is none. Rejects if any part is
+   * unreadable.
+   */
   read(parse: RecordParser): Promise<SavedRecords | undefined>
-  /** Adds new versions, and notes the history and that the node ran at `atMs`. */
+  /** Appends new versions, along with the history and the current time `atMs`. */
   append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void>
-  /** Replaces everything that was saved with a snapshot. */
+  /** Replaces all persisted state with a snapshot. */
   replace(content: SavedRecords): Promise<void>
-  /** Rejects if the storage could not take a write now. It changes nothing that was saved. */
+  /** Rejects if the storage is not currently writable. Does not modify persisted state. */
   probe(): Promise<void>
 }
 
@@ -38,17 +41,22 @@ interface RecordSaverOptions {
 }
 
 const RETRY_MS = 2_000
-/** How often the storage is probed, so that an idle node reports a full disk before a write. */
+/**
+ * How often the storage is probed, so that an idle node reports a full disk before a write fails.
+ */
 const PROBE_MS = 10_000
-/** How often an idle node saves the time, so that a restart can tell how long it was stopped. */
+/**
+ * How often an idle node persists the current time, so that it can measure its downtime after a
+ * restart.
+ */
 const ALIVE_MS = 3_600_000
 
 /**
- * Writes changed records to the storage, one write at a time. Changes that arrive during a write
- * are batched into the next one.
+ * Persists changed records, one write at a time. Changes that arrive during a write are batched
+ * into the next one.
  *
  * A full or read-only disk never stops the node. The saver logs the first failure, keeps the
- * unsaved versions in memory, and retries every 2 s and with each new change. If the node crashes
+ * unsaved versions in memory, and retries every 2 s and on each new change. If the node crashes
  * before a retry succeeds, those versions survive only on other nodes or in the database.
  */
 export class RecordSaver {
@@ -57,17 +65,17 @@ export class RecordSaver {
   private readonly writes = new CoalescedWrites<boolean>()
   /** Keeps writes and probes from overlapping. */
   private readonly calls = new SerialQueue()
-  /** The newest version of each record that the storage lacks. */
+  /** The newest version of each record that has not been persisted yet. */
   private readonly unsaved = new Map<string, SharedRecord>()
   private isSnapshotDue = false
   private isCompacting = false
-  /** The last one that fits the records in the storage. */
+  /** The latest history that is consistent with the persisted records. */
   private savedHistory: History
-  /** Why the last write and the last probe failed; undefined if they succeeded. */
+  /** The errors from the last write and the last probe, or undefined if they succeeded. */
   private writeError: string | undefined
   private probeError: string | undefined
   private triedMs: number
-  /** Undefined while a probe is running. */
+  /** When the last probe finished. Undefined while a probe is running. */
   private probedMs: number | undefined
 
   constructor(options: RecordSaverOptions) {
@@ -77,7 +85,7 @@ export class RecordSaver {
     this.probedMs = this.triedMs
   }
 
-  /** Set while writes or probes fail. */
+  /** The `disk-unwritable` problem, set while writes or probes are failing. */
   get fault(): Fault | undefined {
     const reason = this.writeError ?? this.probeError
     if (reason === undefined) return undefined
@@ -92,19 +100,21 @@ export class RecordSaver {
     return this.unsaved.size
   }
 
-  /** Resolves with whether these records, and all earlier ones, are saved. Never rejects. */
+  /**
+   * Resolves with whether these records and all earlier ones have been persisted. Never rejects.
+   */
   async save(records: readonly SharedRecord[]): Promise<boolean> {
     for (const record of records) this.unsaved.set(idOf(record), record)
     return this.writes.run(async () => this.calls.run(async () => this.write()))
   }
 
-  /** Writes a snapshot. A log cannot express that a record was dropped. */
+  /** Writes a snapshot. Needed after dropping a record, which the log cannot express. */
   async saveAll(): Promise<boolean> {
     this.isSnapshotDue = true
     return this.save([])
   }
 
-  /** Starts what is due: a probe, a retry, a compaction, or the hourly note that the node runs. */
+  /** Starts any work that is due: a probe, a retry, a compaction or the hourly timestamp update. */
   tick(): void {
     const { storage, nowMs } = this.options
     const pauseMs = this.probeError === undefined ? PROBE_MS : RETRY_MS
@@ -139,8 +149,9 @@ export class RecordSaver {
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
     this.triedMs = nowMs()
-    // Append even if a snapshot follows: a disk without room for a second copy of all records may
-    // still have room for these. The new history must wait, as it would vouch for dropped records.
+    // Append even if a snapshot follows: a disk with no room for a second copy of all records may
+    // still fit these. Keep the old history in that case, because the new one would mark the
+    // dropped records still on disk as trusted.
     if (!isSnapshotDue) this.savedHistory = history()
     const appendError = await failureOf(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot

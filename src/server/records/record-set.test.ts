@@ -20,7 +20,7 @@ function commit(set: RecordSet, ...draft: Parameters<RecordSet['draft']>): Share
 const put = (set: RecordSet, key: string, value: object | undefined, nowMs = NOW) =>
   commit(set, { kind: 'tenant', key, nodeId: 'n', value: value as SharedRecord['value'] }, nowMs)
 
-/** Records as nodes write them: few keys and versions, so that many collide. */
+/** Generates realistic records from few keys and versions, so that many of them conflict. */
 const records: fc.Arbitrary<SharedRecord> = fc.record({
   kind: fc.constantFrom(...FIRST_KINDS),
   key: fc.constantFrom('a', 'b', 'c'),
@@ -30,7 +30,7 @@ const records: fc.Arbitrary<SharedRecord> = fc.record({
   keptUntilMs: fc.constantFrom(undefined, NOW + 1),
 })
 
-test('RecordSet: sets converge whatever the order of the merges', () => {
+test('RecordSet: replicas converge regardless of merge order', () => {
   const shuffled = fc
     .array(records, { maxLength: 30 })
     .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })))
@@ -48,7 +48,7 @@ test('RecordSet: sets converge whatever the order of the merges', () => {
   )
 })
 
-test('RecordSet: two sets that exchange the buckets that differ become equal', () => {
+test('RecordSet: two replicas converge by exchanging the buckets that differ', () => {
   fc.assert(
     fc.property(fc.array(records), fc.array(records), (one, other) => {
       const sets = [new RecordSet(), new RecordSet()] as const
@@ -66,7 +66,7 @@ test('RecordSet: two sets that exchange the buckets that differ become equal', (
 test.each([
   ['in whole buckets, for 0.2.0', undefined],
   ['in pages of about 1 MiB', ''],
-])('RecordSet: a large set arrives whole %s', (_, start) => {
+])('RecordSet: transfers a large set completely %s', (_, start) => {
   const from = new RecordSet()
   for (let i = 0; i < 1_200; i++) put(from, `key ${i}`, { text: 'x'.repeat(60_000) })
   const to = new RecordSet()
@@ -81,14 +81,14 @@ test.each([
   expect(to.digest).toBe(from.digest)
 })
 
-test('RecordSet: digests are those that 0.2.0 computes', () => {
+test('RecordSet: digests match those computed by 0.2.0', () => {
   const set = new RecordSet()
   put(set, 'acme', { x: 1 })
   put(set, 'globex', undefined)
   expect(set.digest).toBe('3d67d24cc40a10fb')
 })
 
-test('RecordSet: a value of 64 KiB is accepted, and one more byte is refused', () => {
+test('RecordSet: accepts a 64 KiB value and rejects one that is a byte larger', () => {
   const set = new RecordSet()
   const length = RECORD_BYTES_MAX - '{"text":""}'.length
   put(set, 'a', { text: 'x'.repeat(length) })
@@ -96,7 +96,7 @@ test('RecordSet: a value of 64 KiB is accepted, and one more byte is refused', (
   expect([...set.all()].length).toBe(1)
 })
 
-test('RecordSet: the budget of a kind counts its live records, and no others', () => {
+test("RecordSet: only live records count against a kind's limit", () => {
   const set = new RecordSet()
   const write = (kind: string, key: string, more: object = { value: {} }, nowMs = NOW) =>
     commit(set, { kind, key, nodeId: 'n', ...more }, nowMs, 2)
@@ -113,7 +113,7 @@ test('RecordSet: the budget of a kind counts its live records, and no others', (
   expect(set.liveCount('tenant')).toBe(2)
 })
 
-test('RecordSet: a kind that has used up its bytes leaves room for the others', () => {
+test('RecordSet: a kind at its size limit does not block other kinds', () => {
   const set = new RecordSet()
   const value = { text: 'x'.repeat(65_000) }
   const fill = () => {
@@ -125,14 +125,14 @@ test('RecordSet: a kind that has used up its bytes leaves room for the others', 
   expect(put(set, 'other', value).key).toBe('other')
 })
 
-test('RecordSet: a write is newer than all that its node has seen, whatever the clock says', () => {
+test('RecordSet: a write supersedes every version that its node has seen, regardless of the clock', () => {
   const set = new RecordSet()
   set.merge([{ kind: 'tenant', key: 'a', counter: NOW + 500, nodeId: 'z', value: { x: 1 } }], NOW)
   put(set, 'a', { x: 2 })
   expect(set.get('tenant', 'a', NOW)).toMatchObject({ value: { x: 2 }, counter: NOW + 501 })
 })
 
-test('RecordSet: a deleted record does not return for 30 days, and is forgotten then', () => {
+test('RecordSet: a tombstone blocks a deleted record for 30 days and then expires', () => {
   const set = new RecordSet()
   const old = put(set, 'a', { x: 1 })
   put(set, 'a', undefined)
@@ -145,7 +145,7 @@ test('RecordSet: a deleted record does not return for 30 days, and is forgotten 
   expect(set.digest).toBe(new RecordSet().digest)
 })
 
-test('RecordSet: an expired record has no effect, and keeps an older one from returning', () => {
+test('RecordSet: an expired record is inactive but still blocks older versions', () => {
   const set = new RecordSet()
   const block = { kind: 'block', key: 'a', nodeId: 'n', value: {} } as const
   const endless = commit(set, block, NOW)
@@ -161,7 +161,7 @@ test('RecordSet: an expired record has no effect, and keeps an older one from re
   expect([...alone.all()].length).toBe(0)
 })
 
-test('parseRecord: what another node sends is a record or nothing', () => {
+test('parseRecord: returns a valid record or undefined for any input from a peer', () => {
   const record = { kind: 'block', key: 'a', counter: 1, nodeId: 'n', value: { x: 1 } }
   expect(parseRecord(record)).toEqual(record)
   const broken = [
@@ -179,7 +179,7 @@ test('parseRecord: what another node sends is a record or nothing', () => {
   expect(broken.map((one) => parseRecord(one))).toEqual(broken.map(() => undefined))
 })
 
-test('RecordSet: later kinds change nothing that a node of 0.2.0 sees', () => {
+test('RecordSet: later kinds do not affect anything that a 0.2.0 node sees', () => {
   const [plain, mixed] = [new RecordSet(), new RecordSet()]
   const known = put(plain, 'acme', {})
   const value = { text: 'x' }

@@ -11,27 +11,40 @@ import {
   idOf,
 } from './record.ts'
 
-/** The largest value of a record, measured as JSON. */
+/** The maximum size of a record's value, serialized as JSON. */
 export const RECORD_BYTES_MAX = 65_536
-/** The size up to which a node writes records of one kind, deletions included. */
+/**
+ * The maximum total size of one kind, including tombstones, up to which local writes are allowed.
+ */
 export const KIND_BYTES_MAX = 96 * 1024 * 1024
-/** The size up to which it accepts them from others: two sides of a partition may each be full. */
+/**
+ * The size limit per kind for records from peers. It is double, because both sides of a partition
+ * may be full.
+ */
 const MERGED_BYTES_MAX = 2 * KIND_BYTES_MAX
-/** Bounds the kinds that a set accepts from other nodes, which may run a later release. */
+/** The maximum number of kinds accepted from peers, which may run a newer release. */
 const KINDS_MAX = 64
-/** An estimate of the memory that a record needs in addition to its text. */
+/** The estimated memory overhead per record, in addition to its serialized size. */
 const OVERHEAD_BYTES = 128
 
-/** How long a deletion is kept. A node that was stopped for longer may miss it (history.ts). */
+/**
+ * How long a tombstone is kept. A node that is stopped for longer may miss the deletion (see
+ * history.ts).
+ */
 export const DELETIONS_KEPT_MS = 30 * DAY_MS
 
-/** A deletion is late after this time. Clocks or a restart explain less. */
+/**
+ * A tombstone that arrives more than this long after it was written is late. Shorter delays can be
+ * explained by clock skew or a restart.
+ */
 const LATE_MS = 3_600_000
 
-/** The first kinds have this many buckets, and the later kinds have as many after them. */
+/**
+ * The number of buckets for the legacy kinds. The later kinds use the same number, following them.
+ */
 const GROUP_BUCKETS = 64
 const BUCKETS = 2 * GROUP_BUCKETS
-/** The size at which a page ends. It is far below the size limit of a call. */
+/** The target page size, well below the RPC size limit. */
 const PAGE_BYTES = 1024 * 1024
 
 export type RecordErrorCode =
@@ -45,29 +58,29 @@ export type RecordErrorCode =
   | 'wrong-clock'
   | 'minority'
 
-/** A write was refused, or no disk, database or coordinator has confirmed it. */
+/** A write was rejected, or was not confirmed by any disk, the database or the coordinator. */
 export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
 
 /**
- * Where a version is in its life, by this node's clock. It moves back if the clock does.
+ * The lifecycle phase of a version according to the local clock. It moves back if the clock does.
  *
- *     live ── expiresAtMs ──▶ ended ── keptUntilMs ──▶ forgotten ── purge ──▶ gone
+ *     live ── expiresAtMs ──▶ inactive ── keptUntilMs ──▶ purgeable ── purge ──▶ removed
  *
- * A deletion begins as `ended`. A forgotten version stays only in case the clock is wrong. It is in
- * no digest, and goes only to a node by whose clock it is not forgotten.
+ * A tombstone starts as `inactive`. A purgeable version is kept only in case the clock is wrong. It
+ * is excluded from digests, and is sent only to nodes by whose clock it is not yet purgeable.
  */
-type Phase = 'live' | 'ended' | 'forgotten'
+type Phase = 'live' | 'inactive' | 'purgeable'
 
 interface Entry {
   readonly id: string
   readonly record: SharedRecord
   readonly byteLength: number
   readonly bucket: number
-  /** The hash of this version, which is part of its bucket's digest. */
+  /** The hash of this version, which contributes to its bucket's digest. */
   readonly hash: bigint
-  /** As of the last `expire`. A live record counts against the budget. */
+  /** The phase as of the last `expire` call. Only live records count against the kind's limit. */
   readonly phase: Phase
 }
 
@@ -78,44 +91,47 @@ interface KindIndex {
   liveCount: number
 }
 
-/** A write of this node that has no version yet. Without a value, it is a deletion. */
+/** A local write that has not been assigned a version yet. Without a value, it is a deletion. */
 type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
-/** Is told of each version that a merge stores, and of the one that it replaces. */
+/** Called for each version that a merge stores, along with the version that it replaces. */
 type Took = (record: SharedRecord, previous: SharedRecord | undefined) => void
 
-/** A part of the records that one node pulls from another. */
+/** One page of the records that a node pulls from a peer. */
 export interface RecordPage {
   readonly records: readonly SharedRecord[]
-  /** The bucket in which the next page begins; undefined on the last page. */
+  /** The bucket at which the next page starts. Undefined on the last page. */
   readonly nextBucket?: number | undefined
-  /** The id of this page's last record, if the next page continues in the same bucket. */
+  /** The ID of this page's last record, if the next page continues in the same bucket. */
   readonly after?: string | undefined
 }
 
 /**
- * The records of one node, as a last-writer-wins map. It does no I/O and has no clock. Of two
- * versions of a record the newer one stays, and a deletion is a version too. So nodes that have
- * merged each other's records hold the same ones, whatever the order of the merges.
+ * A node's records as a last-writer-wins map, with no I/O or clock. The newer of two versions wins,
+ * and a deletion is a version too (a tombstone). Nodes that have merged each other's records
+ * therefore converge, regardless of merge order.
  *
- * Digests let two nodes find their differences cheaply. Each record belongs to a bucket, chosen by
- * the hash of its id. Nodes compare the two overall digests first, and if those differ, they
- * exchange only the buckets whose digests differ.
+ * Digests let two nodes find their differences cheaply. Each record is assigned to a bucket by the
+ * hash of its ID. Nodes compare the two top-level digests first and, if those differ, exchange only
+ * the buckets whose digests differ.
  *
- *     first kinds ─▶ buckets 0 to 63   ─▶ one digest each ─▶ digest
- *     later kinds ─▶ buckets 64 to 127 ─▶ one digest each ─▶ laterDigest
+ *     legacy kinds ─▶ buckets 0 to 63   ─▶ one digest each ─▶ digest
+ *     later kinds  ─▶ buckets 64 to 127 ─▶ one digest each ─▶ laterDigest
  */
 export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
   private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
-  /** The entries that are in no bucket. */
+  /** The purgeable entries, which are not in any bucket. */
   private readonly forgotten = new Set<Entry>()
-  /** The XOR of each bucket's hashes. Order does not matter, and a second XOR removes a hash. */
+  /**
+   * The XOR of the hashes in each bucket. It is order-independent, and XORing a hash again removes
+   * it.
+   */
   private readonly digests = new BigUint64Array(BUCKETS)
-  /** No record changes its phase while the clock stays between these times. */
+  /** No record changes phase while the clock stays between these two times. */
   private lastEndMs = Number.NEGATIVE_INFINITY
   private nextEndMs = Number.POSITIVE_INFINITY
-  /** The highest counter that this set has ever held in a record of the first kinds. */
+  /** The highest counter that this set has ever held for a record of a legacy kind. */
   highestCounter = 0
   private readonly took: Took
 
@@ -123,42 +139,42 @@ export class RecordSet {
     this.took = took
   }
 
-  /** Returns a record if it is in force. */
+  /** Returns a record if it is active, meaning neither deleted nor expired. */
   get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
     const record = this.latest(kind, key)
     return record !== undefined && isInForce(record, nowMs) ? record : undefined
   }
 
-  /** Returns the newest version, even if it is a deletion, has expired or is forgotten. */
+  /** Returns the newest version, even if it is a tombstone, expired or purgeable. */
   latest(kind: string, key: string): SharedRecord | undefined {
     return this.entry(kind, key)?.record
   }
 
-  /** The records of a kind that are in force. */
+  /** Yields the active records of a kind. */
   *list(kind: string, nowMs: number): Generator<SharedRecord> {
     for (const { record } of this.kinds.get(kind)?.entries.values() ?? []) {
       if (isInForce(record, nowMs)) yield record
     }
   }
 
-  /** Yields the newest version of every record, including deletions and expired records. */
+  /** Yields the newest version of every record, including tombstones and expired records. */
   *all(): Generator<SharedRecord> {
-    for (const { record, phase } of this.entries()) if (phase !== 'forgotten') yield record
+    for (const { record, phase } of this.entries()) if (phase !== 'purgeable') yield record
   }
 
-  /** Works like `all`, but includes the forgotten versions. */
+  /** Like `all`, but also includes purgeable versions. */
   *held(): Generator<SharedRecord> {
     for (const { record } of this.entries()) yield record
   }
 
-  /** How many records of a kind count against its budget. */
+  /** Returns the number of records that count against a kind's limit. */
   liveCount(kind: string): number {
     return this.kinds.get(kind)?.liveCount ?? 0
   }
 
   /**
-   * Whether the set accepts one more record of this kind from another node or a backup.
-   * `otherKinds` reserves room for further kinds that arrive together with it.
+   * Whether the set can accept another record of this kind from a peer or a backup. `otherKinds`
+   * reserves room for additional new kinds in the same batch.
    */
   hasRoomFor(kind: string, otherKinds = 0): boolean {
     const index = this.kinds.get(kind)
@@ -167,17 +183,18 @@ export class RecordSet {
   }
 
   /**
-   * Returns the next version of a record without storing it; `merge` does that. The version wins
-   * against the one in this set, even if this node's clock is slow. Throws a RecordError if the
-   * record exceeds a limit.
+   * Builds the next version of a record without storing it (see `merge`). The new version
+   * supersedes the current one even if the local clock is slow. Throws a RecordError if the record
+   * exceeds a limit.
    */
   draft(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entry(kind, key)
     const counter = Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)
-    // The new version must be kept as long as the previous one would have been, or 30 days if that
-    // had no end. Otherwise a node that missed this write could bring the previous one back. The
-    // days count from the counter, as `mayBeDeleted` expects, if a fast clock has raised that.
+    // Retain the new version at least as long as the previous one would have been, or for 30 days
+    // if that had no expiry. Otherwise a node that missed this write could resurrect the previous
+    // version. If a fast clock has inflated the previous counter, the 30 days start from that
+    // counter, as `mayBeDeleted` expects.
     const deletionEndMs = Math.max(nowMs, previous?.record.counter ?? 0) + DELETIONS_KEPT_MS
     const previousKeptUntilMs =
       previous === undefined ? 0 : (previous.record.keptUntilMs ?? deletionEndMs)
@@ -192,10 +209,10 @@ export class RecordSet {
     return written
   }
 
-  /** Throws a RecordError if these drafts of one kind do not fit into it together. */
+  /** Throws a RecordError if these drafts together would exceed the kind's count or size limit. */
   checkRoom(kind: string, drafts: readonly SharedRecord[], budget: number): void {
     let [addedCount, grownBytes] = [0, 0]
-    // A full kind never refuses a deletion, because deletions make room.
+    // Deletions are always allowed, even if the kind is full, because they free up space.
     for (const record of drafts.filter(({ value }) => value !== undefined)) {
       const previous = this.entry(kind, record.key)
       if (previous?.phase !== 'live') addedCount += 1
@@ -208,11 +225,12 @@ export class RecordSet {
   }
 
   /**
-   * Stores the versions that are newer than those in the set, and returns them. With `isBounded` it
-   * ignores new records that it has no room for.
+   * Stores the versions that are newer than those in the set, and returns them. With `isBounded`,
+   * new records that exceed the size limits are ignored.
    *
-   * A forgotten version that meets an older one which is still about has not done its work: a clock
-   * is wrong, or a node was away. It is renewed, so that it reaches the other nodes again.
+   * If a purgeable version meets an older version that is still retained, it has not reached every
+   * node, because a clock is wrong or a node was away. Its retention is extended so that it is
+   * replicated again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const taken: SharedRecord[] = []
@@ -229,8 +247,8 @@ export class RecordSet {
   }
 
   /**
-   * Moves the records to their phases at this time, and returns those that have moved. It scans the
-   * set only when something is due, so it is cheap to call often.
+   * Updates each record's phase for the given time and returns the records that changed phase. It
+   * scans the set only when a transition is due, so it is cheap to call often.
    */
   expire(nowMs: number): SharedRecord[] {
     if (this.lastEndMs <= nowMs && nowMs < this.nextEndMs) return []
@@ -246,7 +264,10 @@ export class RecordSet {
     return moved.map(({ record }) => record)
   }
 
-  /** Returns new versions that keep these deletions for 30 more days, if their kinds have room. */
+  /**
+   * Returns new versions that retain these tombstones for another 30 days, if their kinds have
+   * room.
+   */
   renewals(records: readonly SharedRecord[], nowMs: number): SharedRecord[] {
     const hasRoom = (kind: string) => (this.kinds.get(kind)?.byteLength ?? 0) < KIND_BYTES_MAX / 2
     return records
@@ -255,8 +276,8 @@ export class RecordSet {
   }
 
   /**
-   * Renews the version if it is a deletion that arrives late. A node that has left in the meantime
-   * still has the record, and counts on 30 days from when it left.
+   * Extends the retention of a tombstone that arrives late. A node that has left in the meantime
+   * still holds the record, and relies on the tombstone lasting 30 days from when it left.
    */
   renewedIfLate(sent: SharedRecord, nowMs: number): SharedRecord {
     const known = this.latest(sent.kind, sent.key)
@@ -265,23 +286,23 @@ export class RecordSet {
     return isLate ? renewed(sent, nowMs) : sent
   }
 
-  /** Destroys the forgotten versions that were to be kept until `certainMs` at most. */
+  /** Removes the purgeable versions whose retention ended at or before `watermarkMs`. */
   purge(certainMs: number): void {
     for (const entry of this.forgotten) if (isForgotten(entry.record, certainMs)) this.remove(entry)
   }
 
-  /** Removes a record without leaving a deletion, so a later merge can bring it back. */
+  /** Removes a record without leaving a tombstone, so a later merge can bring it back. */
   drop({ kind, key }: SharedRecord): void {
     const entry = this.entry(kind, key)
     if (entry !== undefined) this.remove(entry)
   }
 
-  /** The digest of the first kinds. It is equal on nodes that hold the same versions of them. */
+  /** The digest of the legacy kinds. It is equal on nodes that hold the same versions. */
   get digest(): string {
     return this.digestOfAll(0, GROUP_BUCKETS)
   }
 
-  /** The digest of the later kinds; '' if the set has no such records. */
+  /** The digest of the later kinds, or '' if the set has no such records. */
   get laterDigest(): string {
     const digest = this.digestOfAll(GROUP_BUCKETS, BUCKETS)
     return digest === EMPTY_DIGEST ? '' : digest
@@ -292,10 +313,10 @@ export class RecordSet {
   }
 
   /**
-   * Returns a page of the records in the buckets whose digests differ from `theirs`. An empty
-   * `theirs` selects all buckets. The page begins in `firstBucket`, after the id `after`. If
-   * `after` is undefined, pages end only between buckets: the caller is then a node of 0.2.0, which
-   * cannot continue within one. `theirMs` is the time at the caller.
+   * Returns a page of records from the buckets whose digests differ from `peerDigests`. An empty
+   * `peerDigests` selects all buckets. The page starts in `firstBucket`, after the ID `after`. If
+   * `after` is undefined, the caller is a 0.2.0 node that cannot resume within a bucket, so pages
+   * end only at bucket boundaries. `peerNowMs` is the caller's current time.
    */
   pageFor(
     theirs: readonly unknown[],
@@ -307,7 +328,7 @@ export class RecordSet {
     const disputed = [...this.forgotten].filter(({ record }) => !isForgotten(record, theirMs))
     const records: SharedRecord[] = []
     let byteLength = 0
-    // A node of 0.2.0 has no buckets for later kinds.
+    // A 0.2.0 node has no buckets for the later kinds.
     const endBucket = theirs.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
       const extra = disputed.filter((entry) => entry.bucket === bucket)
@@ -334,7 +355,9 @@ export class RecordSet {
     for (const { entries } of this.kinds.values()) yield* entries.values()
   }
 
-  /** Whether a kind may grow by so much. Forgotten versions give way. */
+  /**
+   * Returns whether a kind can grow by `grownBytes`, evicting its purgeable versions if necessary.
+   */
   private makeRoom(kind: string, grownBytes: number): boolean {
     const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + grownBytes <= KIND_BYTES_MAX
     if (grownBytes <= 0 || fits()) return true
@@ -376,18 +399,18 @@ export class RecordSet {
   }
 
   private placeOf({ phase, bucket }: Entry): Set<Entry> {
-    return phase === 'forgotten' ? this.forgotten : (this.buckets[bucket] as Set<Entry>)
+    return phase === 'purgeable' ? this.forgotten : (this.buckets[bucket] as Set<Entry>)
   }
 
   private count(index: KindIndex, { byteLength, phase, bucket, hash }: Entry, sign: 1 | -1): void {
     index.byteLength += sign * byteLength
     if (phase === 'live') index.liveCount += sign
-    if (phase !== 'forgotten') this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
+    if (phase !== 'purgeable') this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
   }
 
   private noteEnds({ record: { expiresAtMs, keptUntilMs }, phase }: Entry): void {
-    const beganMs = { live: undefined, ended: expiresAtMs, forgotten: keptUntilMs }[phase]
-    const endMs = { live: expiresAtMs ?? keptUntilMs, ended: keptUntilMs, forgotten: undefined }[
+    const beganMs = { live: undefined, inactive: expiresAtMs, purgeable: keptUntilMs }[phase]
+    const endMs = { live: expiresAtMs ?? keptUntilMs, inactive: keptUntilMs, purgeable: undefined }[
       phase
     ]
     this.lastEndMs = Math.max(this.lastEndMs, beganMs ?? Number.NEGATIVE_INFINITY)
@@ -400,7 +423,7 @@ export class RecordSet {
   }
 }
 
-/** The digest of a set without records. */
+/** The digest of an empty set. */
 export const EMPTY_DIGEST = digestText(0n)
 
 function digestText(digest: bigint): string {
@@ -422,8 +445,8 @@ function entryOf(record: SharedRecord, nowMs: number): Entry {
 }
 
 function phaseOf(record: SharedRecord, nowMs: number): Phase {
-  if (isForgotten(record, nowMs)) return 'forgotten'
-  return isInForce(record, nowMs) ? 'live' : 'ended'
+  if (isForgotten(record, nowMs)) return 'purgeable'
+  return isInForce(record, nowMs) ? 'live' : 'inactive'
 }
 
 function winnerOf(known: SharedRecord, sent: SharedRecord, nowMs: number): SharedRecord {
@@ -431,7 +454,10 @@ function winnerOf(known: SharedRecord, sent: SharedRecord, nowMs: number): Share
   return isForgotten(winner, nowMs) && !isForgotten(loser, nowMs) ? renewed(winner, nowMs) : winner
 }
 
-/** The same version, kept for longer. It wins by its text, and loses to any later write. */
+/**
+ * Returns the same version with a longer retention. It wins the tie-break on serialized form, but
+ * loses to any later write.
+ */
 function renewed(record: SharedRecord, nowMs: number): SharedRecord {
   return { ...record, keptUntilMs: nowMs + DELETIONS_KEPT_MS }
 }

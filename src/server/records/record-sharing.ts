@@ -12,13 +12,16 @@ import { type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
 import type { Replica } from './replica.ts'
 
 /**
- * After this many ticks with a different digest, a node is pulled from even if its highest counter
- * is not ahead. It may hold older writes from a partition, or records of the later kinds.
+ * After this many ticks with a different digest, pull from a peer even if its highest counter is
+ * not ahead. It may hold older writes from a partition, or records of the later kinds.
  */
 const DIFFERING_TICKS = 8
-/** The timeout of calls with many records: a node that receives 1,000 tenants parses each one. */
+/**
+ * The timeout for RPCs that carry many records. A node that receives 1,000 tenants has to parse
+ * each one.
+ */
 const BATCH_TIMEOUT_MS = 10_000
-/** How long to wait for a node of 0.2.0 to pull records that no other node has received. */
+/** How long to wait for a 0.2.0 node to pull records that no other node has received. */
 const FETCH_WAIT_MS = 3_000
 const FETCH_CHECK_MS = 50
 
@@ -26,20 +29,20 @@ interface PullRequest {
   readonly buckets: readonly unknown[]
   readonly firstBucket: number
   readonly after?: string | undefined
-  /** The time at the caller. Nodes before 0.4.0 do not send it. */
+  /** The caller's current time. Nodes before 0.4.0 do not send it. */
   readonly nowMs?: number | undefined
 }
 
 interface PulledPage extends RecordPage {
-  /** Nodes of 0.2.0 send no history, only `isStale`. */
+  /** 0.2.0 nodes send no history, only `isStale`. */
   readonly history?: History
-  /** Whether the history has an absence. */
+  /** Whether the history contains an absence. */
   readonly isStale: boolean
-  /** Whether the node has finished `RecordStore.settle`. Nodes of 0.2.0 do not send it. */
+  /** Whether the node has completed `RecordStore.finishStartup`. 0.2.0 nodes do not send it. */
   readonly isInformed?: boolean
 }
 
-/** Asks for the records of the buckets whose digests differ from `buckets`. */
+/** Requests the records in the buckets whose digests differ from `buckets`. */
 const PULL = defineCall<PullRequest, PulledPage>({
   name: 'records.pull',
   parse: shaped({ buckets: 'list', firstBucket: 'integer', after: 'text?', nowMs: 'integer?' }),
@@ -47,7 +50,7 @@ const PULL = defineCall<PullRequest, PulledPage>({
   merge: 'primary',
 })
 
-/** Gives a node records that were just written. */
+/** Sends newly written records to a peer. */
 const PUSH = defineCall<
   { readonly records: readonly unknown[] },
   { readonly isSaved: boolean; readonly isEnforced: boolean }
@@ -58,7 +61,7 @@ const PUSH = defineCall<
   merge: 'primary',
 })
 
-/** Asks a node to pull from the caller now, because the caller is about to stop. */
+/** Asks a peer to pull from the caller now, because the caller is about to shut down. */
 const HAND_OVER = defineCall<null, void>({
   name: 'records.hand-over',
   parse: noBody,
@@ -66,7 +69,7 @@ const HAND_OVER = defineCall<null, void>({
   merge: 'primary',
 })
 
-/** What sharing needs to see and reach the other nodes. */
+/** The dependencies that replication needs to discover and call peers. */
 export interface SharingOptions {
   readonly nodeId: string
   readonly calls: Calls
@@ -77,28 +80,27 @@ export interface SharingOptions {
   readonly logger: Logger
 }
 
-/** How far a pushed write has come. */
+/** The result of pushing a write to all peers. */
 interface PushResult {
-  /** Whether another node has it on its disk. */
+  /** Whether at least one peer has persisted the write. */
   readonly isSaved: boolean
   readonly missing: readonly MissingNode[]
 }
 
 /**
- * Replicates records between the nodes. A write is pushed to every reachable node at once. Pushes
- * are not retried. Instead each node gossips a digest of its records, and pulls from the nodes
+ * Replicates records between nodes. A write is pushed to every reachable node immediately. Pushes
+ * are not retried. Instead, each node gossips a digest of its records and pulls from the nodes
  * whose digests differ (anti-entropy):
  *
  *     write ── records.push ──▶ other nodes
  *     digest ──── gossip ─────▶ other nodes ── records.pull ──▶ this node
  *
- * So a node that was down or cut off catches up within seconds of reaching any node that has the
- * write. Until then it serves with the records that it has. If both sides of a partition changed a
- * record, the newer version wins and the other is lost. A write is also lost if every node that
- * holds it crashes before it has reached a disk or the database.
+ * A node that was down or partitioned therefore catches up within seconds of reaching any node that
+ * has the write. Until then it serves with the records that it has. If both sides of a partition
+ * changed a record, the newer version wins and the other is lost. A write is also lost if every
+ * node that holds it crashes before it reaches a disk or the database.
  *
- * Nodes of 0.2.0 accept no pushes, and pull only the first kinds. The code calls them *legacy*
- * nodes.
+ * 0.2.0 nodes, called *legacy* nodes here, accept no pushes and pull only the legacy kinds.
  */
 export class RecordSharing {
   readonly handlers = [
@@ -126,9 +128,11 @@ export class RecordSharing {
   ]
   private readonly options: SharingOptions
   private readonly replica: Replica
-  /** The nodes that `tick` is pulling from right now. */
+  /** The peers that `tick` is currently pulling from. */
   private readonly pulls = new Set<string>()
-  /** For how many ticks in a row each node's digest has differed from this node's. */
+  /**
+   * For each peer, the number of consecutive ticks in which its digest differed from the local one.
+   */
   private differing = new Map<string, number>()
   private readonly advertised = new Map([[LATER_RECORDS_KEY, '']])
 
@@ -137,15 +141,15 @@ export class RecordSharing {
     this.replica = replica
   }
 
-  /** The other nodes that are reachable. */
+  /** Returns the reachable peers. */
   peers(): ClusterNode[] {
     return this.others().filter(({ status }) => status === 'reachable')
   }
 
-  /** Gossips the digests that have changed. The key `records` also carries the highest counter. */
+  /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
   advertise(): void {
     const { digest, laterDigest, highestCounter } = this.replica.set
-    // The later kinds go first, so that a node which has received the second key has both.
+    // Publish the later kinds first, so that a peer that has received the second key has both.
     const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
     for (const [key, value] of Object.entries(keys)) {
       if (this.advertised.get(key) !== value) this.options.advertise(key, value)
@@ -154,8 +158,9 @@ export class RecordSharing {
   }
 
   /**
-   * Pulls from the nodes that have newer records, or whose digests have differed for a while. Equal
-   * digests count as an agreement, unless this node was out of touch: then it needs the history.
+   * Pulls from peers that have newer records, or whose digests have differed for a while. Matching
+   * digests count as a sync, unless this node was out of sync, in which case it needs the peer's
+   * history.
    */
   tick(): void {
     const { set, history } = this.replica
@@ -174,20 +179,19 @@ export class RecordSharing {
   }
 
   /**
-   * Merges all records that another node holds now, and resolves with whether that node has
-   * settled. If one of the two is a witness of the other's absence (history.ts), records from
-   * before the absence survive only if the witness has them. Rejects if a call fails, or if this
-   * node's history changes during the pull; nothing is merged then.
+   * Merges all of a peer's current records, and resolves with whether that peer has finished
+   * starting. If either node is a witness of the other's absence (see history.ts), records from
+   * before the absence survive only if the witness has them. Rejects without merging anything if an
+   * RPC fails or the local history changes during the pull.
    */
   async pull(nodeId: string): Promise<boolean> {
     const { replica } = this
-    // Whether a set was absent must not depend on one clock.
+    // Sample the peer's clock too, so that detecting an absence does not depend on a single clock.
     const [differences] = await Promise.all([
       this.fetch(nodeId, replica.set.bucketDigests()),
       replica.clock.ask(nodeId),
     ])
-    // To see which records a witness lacks, this node needs its whole set, not only the
-    // differences.
+    // Finding the records that a witness lacks requires its full set, not only the differences.
     const isWhole = isWitness(
       asOf(differences.history, replica.history.nowMs),
       replica.history.current,
@@ -213,7 +217,9 @@ export class RecordSharing {
     return theirs.isInformed
   }
 
-  /** Sends records to every reachable node, and reports which nodes lack them. Never rejects. */
+  /**
+   * Sends records to every reachable peer and reports which nodes are missing them. Never rejects.
+   */
   async push(records: readonly SharedRecord[]): Promise<PushResult> {
     if (records.length === 0) return { isSaved: false, missing: [] }
     const timeoutMs = records.length > 1 ? BATCH_TIMEOUT_MS : undefined
@@ -243,8 +249,8 @@ export class RecordSharing {
   }
 
   /**
-   * Asks the other nodes to pull from this one before it stops, so that writes which only this node
-   * holds are not lost. It is a best effort: it also resolves if no node answers in time.
+   * Asks peers to pull from this node before it shuts down, so that writes held only here are not
+   * lost. This is best effort: it also resolves if no peer responds in time.
    */
   async handOver(): Promise<void> {
     if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.laterDigest === '') return
@@ -252,25 +258,28 @@ export class RecordSharing {
     if (results.length === 0) await this.untilFetched()
   }
 
-  /** The other nodes, except those that have left. */
+  /** Returns all peers except those that have left. */
   private others(): ClusterNode[] {
     const { nodeId, nodes } = this.options
     return [...nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
   }
 
-  /** The ids of the reachable nodes that accept pushes. */
+  /** Returns the IDs of the reachable peers that accept pushes. */
   private pushTargets(): string[] {
     return this.peers().flatMap(({ id, features }) => (features.has('takes-records') ? id : []))
   }
 
-  /** Returns why a node that got no push lacks the write; undefined if it has pulled it. */
+  /**
+   * Explains why a node that was not pushed to is missing the write. Returns undefined if it has
+   * pulled it.
+   */
   private whyMissing(node: ClusterNode, isFirstKind: boolean): string | undefined {
     if (node.status !== 'reachable') return `node ${node.id} is not in reach`
     if (!isFirstKind && isLegacy(node)) return CANNOT_ENFORCE
     return isFirstKind && this.hasSameDigest(node) ? undefined : 'it has not fetched the change yet'
   }
 
-  /** Waits until one legacy node has pulled this node's records, for at most FETCH_WAIT_MS. */
+  /** Waits up to FETCH_WAIT_MS for a legacy node to pull this node's records. */
   private async untilFetched(): Promise<void> {
     for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
       const legacy = this.peers().filter(isLegacy)
@@ -280,22 +289,24 @@ export class RecordSharing {
   }
 
   /**
-   * Ignores the counter after the digest. Nodes with equal records can have different counters,
-   * because the counter stays when its record is forgotten.
+   * Compares only the digest and ignores the counter after it. Nodes with identical records can
+   * have different counters, because the counter outlives the record that set it.
    */
   private hasSameDigest({ records }: ClusterNode): boolean {
     return records.startsWith(`${this.replica.set.digest} `)
   }
 
-  /** Whether the node holds the same versions as this one, as far as its release can. */
+  /**
+   * Whether the peer holds the same versions as this node, for all kinds that its release supports.
+   */
   private hasAll(node: ClusterNode): boolean {
     const hasLater = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
     return hasLater && this.hasSameDigest(node)
   }
 
   /**
-   * Whether the node may have records that this one lacks. A node that gossips an empty digest for
-   * the later kinds has none of them, so there is nothing to pull even if this node has some.
+   * Whether the peer may have records that this node is missing. An empty digest for the later
+   * kinds means that the peer has none, so there is nothing to pull even if this node has some.
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true
@@ -314,7 +325,7 @@ export class RecordSharing {
     }
   }
 
-  /** Fetches the records of the buckets that differ from `buckets`, and skips malformed ones. */
+  /** Fetches the records in the buckets that differ from `buckets`, skipping malformed ones. */
   private async fetch(nodeId: string, buckets: readonly string[]): Promise<Fetched> {
     const { nowMs } = this.replica.history
     const pages = await readPages(this.options.calls, nodeId, PULL, {
@@ -326,16 +337,17 @@ export class RecordSharing {
     const records = pages.flatMap((page) =>
       page.records.flatMap((sent) => this.replica.parse(sent) ?? []),
     )
-    // Use the history of the first page. If the node meets a witness between two pages, its new
-    // history would vouch for records of earlier pages that it has dropped since.
+    // Use the history from the first page. If the peer syncs with a witness between pages, its
+    // newer history would mark records from earlier pages as trusted although it has since dropped
+    // them.
     const { history: sentHistory, isStale, isInformed = false } = pages[0] as PulledPage
     const history = parseHistory(sentHistory) ?? this.legacyHistory(nodeId, isStale)
     return { records, history, isInformed }
   }
 
   /**
-   * Guesses the history of a legacy node. With any record it counts as being as old as the cluster,
-   * and without one as new.
+   * Estimates the history of a legacy node: as old as the cluster if it has any records, and new
+   * otherwise.
    */
   private legacyHistory(nodeId: string, isStale: boolean): History {
     const { nowMs } = this.replica.history
@@ -347,7 +359,7 @@ export class RecordSharing {
 
 const CANNOT_ENFORCE = 'it runs an older release, which cannot enforce this'
 
-/** Whether a node shares records as 0.2.0 does. False until its digest has arrived. */
+/** Whether a node uses the 0.2.0 replication protocol. False until its digest has arrived. */
 function isLegacy({ features, records }: ClusterNode): boolean {
   return records !== '' && !features.has('takes-records')
 }

@@ -22,7 +22,7 @@ async function temporaryFolder(): Promise<string> {
   return folder
 }
 
-test('RecordStore: all reachable nodes have a write or a deletion when it resolves', async () => {
+test('RecordStore: a write or deletion has reached all reachable nodes by the time it resolves', async () => {
   const cluster = new FakeCluster()
   const changes: string[] = []
   const [a, b] = [await cluster.start('a'), await cluster.start('b')]
@@ -34,7 +34,7 @@ test('RecordStore: all reachable nodes have a write or a deletion when it resolv
   expect(changes).toEqual(['tenant acme true', 'tenant acme false'])
 })
 
-test('RecordStore: a write names the nodes that lack it, or cannot enforce it', async () => {
+test('RecordStore: a write reports the nodes that are missing it or cannot enforce it', async () => {
   const cluster = new FakeCluster()
   const rule = kindOf('rule')
   const a = await cluster.start('a', { kinds: [...KINDS, rule] })
@@ -52,7 +52,7 @@ test('RecordStore: a write names the nodes that lack it, or cannot enforce it', 
   ])
 })
 
-test('RecordStore: among older nodes, a write waits until one has fetched it', async () => {
+test('RecordStore: with only legacy peers, a write waits until one of them has pulled it', async () => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a'), await cluster.start('b', { isOlder: true })]
   const written = a.put(BLOCK, 'shop', {}).then((outcome) => [outcome, keysOf(b, BLOCK)])
@@ -60,7 +60,7 @@ test('RecordStore: among older nodes, a write waits until one has fetched it', a
   expect(await written).toEqual([{ durable: false }, ['shop']])
 })
 
-test('RecordStore: a node that stops hands over what the others have missed', async () => {
+test('RecordStore: a stopping node hands over the records that its peers have missed', async () => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a'), await cluster.start('b')]
   cluster.cut('b')
@@ -85,7 +85,7 @@ test('RecordStore: both sides of a partition converge when it heals', async () =
   expect(a.get(BLOCK, 'shop')).toEqual(b.get(BLOCK, 'shop'))
 })
 
-test('RecordStore: without a cluster secret, a node with peers refuses writes', async () => {
+test('RecordStore: a node with peers but no cluster secret rejects writes', async () => {
   const cluster = new FakeCluster()
   const alone = await cluster.start('a', { isShared: false, joins: false })
   await alone.put(BLOCK, 'shop', {})
@@ -95,7 +95,7 @@ test('RecordStore: without a cluster secret, a node with peers refuses writes', 
   await expect(joining.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
 })
 
-test('RecordStore: an expired record makes room, and its handler is notified', async () => {
+test('RecordStore: an expired record frees its slot and notifies its handler', async () => {
   const changes: string[] = []
   const few = { ...BLOCK, budget: 1 }
   const alone = await new FakeCluster().start('a', { changes })
@@ -106,25 +106,25 @@ test('RecordStore: an expired record makes room, and its handler is notified', a
   expect(changes).toEqual(['block old true', 'block old false', 'block shop true'])
 })
 
-test('RecordStore: no node pulls from one that has nothing new', async () => {
+test('RecordStore: a node does not pull from a peer that has nothing new', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { isOlder: true })
   a.receive([LATER])
-  // The counter of a forgotten record stays with the node that saw it.
+  // The node that saw a purged record keeps its counter.
   await a.put(BLOCK, 'shop', {}, Date.now() + 1_000)
   passTime(2_000)
   await ticks(1)
   await cluster.start('b')
-  // They read each other's clocks and histories once.
+  // The nodes exchange clocks and histories once.
   await ticks(2)
   const { count } = cluster.calls
   await ticks(20)
   expect(cluster.calls.count).toBe(count)
 })
 
-// Files.
+// Persistence.
 
-test('RecordStore: a write is in the log, and after a stop in the snapshot alone', async () => {
+test('RecordStore: appends a write to the log, and leaves only a snapshot after shutdown', async () => {
   const folder = join(await temporaryFolder(), 'made')
   const before = await new FakeCluster().start('a', { folder })
   expect(await before.put(TENANT, 'acme', { key: 'secret' })).toEqual({ durable: true })
@@ -142,7 +142,7 @@ test('RecordStore: a write is in the log, and after a stop in the snapshot alone
   }
 })
 
-test('RecordStore: a long log becomes a snapshot', async () => {
+test('RecordStore: compacts a long log into a snapshot', async () => {
   const folder = await temporaryFolder()
   const a = await new FakeCluster().start('a', { folder })
   for (let i = 0; i < 20; i++) await a.put(TENANT, 'acme', { i, text: 'x'.repeat(60_000) })
@@ -151,7 +151,7 @@ test('RecordStore: a long log becomes a snapshot', async () => {
   expect(await readFile(join(folder, 'records.json'), 'utf8')).toContain('"i":19')
 })
 
-test('RecordStore: a snapshot repairs a log that another program has removed', async () => {
+test('RecordStore: writes a snapshot if another program removes the log', async () => {
   const folder = await temporaryFolder()
   const a = await new FakeCluster().start('a', { folder })
   await a.put(TENANT, 'acme', {})
@@ -162,7 +162,7 @@ test('RecordStore: a snapshot repairs a log that another program has removed', a
   expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual(['acme', 'globex'])
 })
 
-test('RecordStore: a failed snapshot leaves no file that takes up disk space', async () => {
+test('RecordStore: a failed snapshot leaves no temporary file behind', async () => {
   const folder = await temporaryFolder()
   const a = await new FakeCluster().start('a', { folder })
   await a.put(TENANT, 'acme', {})
@@ -172,7 +172,7 @@ test('RecordStore: a failed snapshot leaves no file that takes up disk space', a
   expect(await readdir(folder)).toEqual(['records.json', 'records.log'])
 })
 
-test('RecordStore: a write that no disk takes is an error, and is saved later', async () => {
+test('RecordStore: a write that no node can persist rejects and is saved later', async () => {
   const folder = await temporaryFolder()
   const logger = new RecordingLogger()
   const a = await new FakeCluster().start('a', { folder, logger })
@@ -189,7 +189,7 @@ test('RecordStore: a write that no disk takes is an error, and is saved later', 
   expect(keysOf(await new FakeCluster().start('a', { folder }), BLOCK)).toEqual(['shop'])
 })
 
-test('RecordStore: a write that fails on this disk succeeds if another node saves it', async () => {
+test('RecordStore: a write that fails on the local disk succeeds if a peer persists it', async () => {
   const cluster = new FakeCluster()
   const folder = await temporaryFolder()
   const a = await cluster.start('a', { folder })
@@ -203,7 +203,7 @@ const REVOCATION = { kind: 'revocation', key: 'k', counter: 1, nodeId: 'a', valu
 const LATER = { kind: 'certificate', key: 'shop', counter: 2, nodeId: 'a', value: { pem: '…' } }
 const MOVE_IT =
   'cannot be read; restore the directory from a backup, or move records.json and records.log ' +
-  'away to begin with the records of the other nodes'
+  'aside to start with the records of the other nodes'
 
 const fileWith = (...records: object[]) => JSON.stringify({ savedAtMs: Date.now(), records })
 
@@ -212,13 +212,13 @@ test.each([
   ['', `${MOVE_IT}: it is not JSON`],
   ['null', `${MOVE_IT}: it is not an object`],
   ['{}', `${MOVE_IT}: it has no list of records`],
-  ['{"records":[]}', `${MOVE_IT}: it has no time savedAtMs`],
-  ['{"format":"one"}', `${MOVE_IT}: its format is not a number from 1`],
+  ['{"records":[]}', `${MOVE_IT}: it has no savedAtMs timestamp`],
+  ['{"format":"one"}', `${MOVE_IT}: its format is not a positive integer`],
   [fileWith(REVOCATION, { ...REVOCATION, counter: '1' }), `${MOVE_IT}: record 2 of 2 is damaged`],
   [fileWith({ ...REVOCATION, value: {} }), `${MOVE_IT}: record 1 of 1 is damaged`],
   [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is damaged`],
   ['{"format":2}', 'has format 2, and this release reads format 1; run the release that wrote it'],
-])('RecordStore: unusable file %# is an error, and is not replaced', async (text, message) => {
+])('RecordStore: fails to load invalid file %# and does not overwrite it', async (text, message) => {
   const folder = await temporaryFolder()
   const path = join(folder, 'records.json')
   await writeFile(path, text)
@@ -245,7 +245,7 @@ async function folderWith(snapshot: string, log = ''): Promise<string> {
 }
 
 test.each(['{"atMs":1,"records":[{"kind":"ten', '\0\0\0\0', '\0\0"}]}\n'])(
-  'RecordStore: the torn last entry %j of a log is dropped with a warning',
+  'RecordStore: drops the torn last log entry %j with a warning',
   async (torn) => {
     const folder = await folderWith(fileWith(), lineWith(Date.now(), tenant('acme', 1)) + torn)
     const logger = new RecordingLogger()
@@ -255,7 +255,7 @@ test.each(['{"atMs":1,"records":[{"kind":"ten', '\0\0\0\0', '\0\0"}]}\n'])(
 )
 
 test.each(['{"atMs":1,"rec\n', lineWith(1, { kind: 'tenant' })])(
-  'RecordStore: the damaged entry %j within a log is an error, and the log stays',
+  'RecordStore: fails on the corrupt entry %j in the middle of the log and keeps the log',
   async (damaged) => {
     const log = damaged + lineWith(Date.now(), tenant('acme', 1))
     const folder = await folderWith(fileWith(), log)
@@ -264,7 +264,7 @@ test.each(['{"atMs":1,"rec\n', lineWith(1, { kind: 'tenant' })])(
   },
 )
 
-test('RecordStore: a log beside a snapshot that 0.2.0 rewrote is merged by version', async () => {
+test('RecordStore: merges a leftover log by version with a snapshot that 0.2.0 rewrote', async () => {
   const deleted = { keptUntilMs: Date.now() + 60_000 }
   const snapshot = fileWith(tenant('deleted later', 5, deleted), tenant('deleted before', 1))
   const logged = [
@@ -278,13 +278,13 @@ test('RecordStore: a log beside a snapshot that 0.2.0 rewrote is merged by versi
   expect(keysOf(await new FakeCluster().start('a', { folder: ancient }))).toEqual([])
 })
 
-test('RecordStore: a deletion in the log counts, however long ago it was written', async () => {
+test('RecordStore: applies a deletion in the log regardless of its age', async () => {
   const log = lineWith(Date.now(), tenant('acme', 2, { keptUntilMs: 3 }))
   const folder = await folderWith(fileWith(tenant('acme', 1)), log)
   expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual([])
 })
 
-test('RecordStore: records of unknown kinds stay in the file, and reach other nodes', async () => {
+test('RecordStore: persists and replicates records of unknown kinds', async () => {
   const folders = [await folderWith(fileWith(LATER)), await temporaryFolder()] as const
   const cluster = new FakeCluster()
   const logger = new RecordingLogger()
@@ -301,25 +301,27 @@ test('RecordStore: records of unknown kinds stay in the file, and reach other no
   expect(changes).toEqual([])
 })
 
-// Nodes that were away for longer than deletions are kept.
+// Nodes that were absent for longer than the tombstone TTL.
 
-/** The folder of a node that ran last so long ago, with these tenants. */
+/**
+ * Creates the state directory of a node that last ran the given time ago and holds these tenants.
+ */
 async function folderOf(agoMs: number, ...keys: string[]): Promise<string> {
   const savedAtMs = Date.now() - agoMs
   return folderWith(JSON.stringify({ savedAtMs, records: keys.map((key) => tenant(key, 1)) }))
 }
 
 test.each([
-  ['the others at once', async () => {}],
+  ['its peers immediately', async () => {}],
   [
-    'nobody in its first run',
+    'no peer in its first run',
     async (folder: string) => (await new FakeCluster().start('b', { folder })).close(),
   ],
   [
-    'nobody until a crash',
+    'no peer before crashing',
     async (folder: string) => void (await new FakeCluster().start('b', { folder })),
   ],
-])('RecordStore: a node that was away and meets %s revives nothing', async (_, before) => {
+])('RecordStore: a long-absent node that meets %s does not resurrect deleted records', async (_, before) => {
   const folder = await folderOf(LONG_MS, 'acme', 'gone')
   await before(folder)
   const cluster = new FakeCluster()
@@ -336,7 +338,7 @@ test.each([
   for (const node of [a, b, worker]) expect(keysOf(node)).toEqual(['acme', 'since'])
 })
 
-test('RecordStore: a new node does not carry deleted records back to a witness', async () => {
+test('RecordStore: a new node does not replicate deleted records back to a witness', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { folder: await folderOf(0) })
   await cluster.start('b', { folder: await folderOf(LONG_MS, 'gone') })
@@ -347,7 +349,7 @@ test('RecordStore: a new node does not carry deleted records back to a witness',
   expect([keysOf(a), keysOf(fresh)]).toEqual([[], []])
 })
 
-test('RecordStore: a cluster that was off as a whole loses nothing to a new node', async () => {
+test('RecordStore: a cluster that was fully stopped loses no records when a new node joins', async () => {
   const cluster = new FakeCluster()
   const nodes = [
     await cluster.start('a', { folder: await folderOf(LONG_MS, 'acme') }),
@@ -358,7 +360,7 @@ test('RecordStore: a cluster that was off as a whole loses nothing to a new node
   for (const node of nodes) expect(keysOf(node)).toEqual(['acme', 'globex'])
 })
 
-test('RecordStore: of two nodes that were away, the one that ran longer is right', async () => {
+test('RecordStore: of two long-absent nodes, the one that stopped later wins', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { folder: await folderOf(LONG_MS, 'acme') })
   const b = await cluster.start('b', { folder: await folderOf(2 * LONG_MS, 'acme', 'gone') })

@@ -25,14 +25,14 @@ import type { RecordParser, SharedRecord } from './record.ts'
 import { type Follower, Replica } from './replica.ts'
 import { type RestorePlan, planRestore } from './restore-plan.ts'
 
-/** How often the store expires records, compares digests, and checks for saves that are due. */
+/** How often the store expires records, compares digests and checks for pending saves. */
 const TICK_MS = 250
 
 const DELETIONS_PER_WRITE = 1_000
 
 const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
 
-/** Who holds a lease, and until when by the backend's clock. */
+/** The record kind for leases: the holder, and the expiry time according to the backend's clock. */
 const LEASE = defineRecordKind<{ readonly holder: string; readonly untilMs: number }>({
   name: 'lease',
   parse: shaped({ holder: 'text', untilMs: 'integer' }),
@@ -40,28 +40,29 @@ const LEASE = defineRecordKind<{ readonly holder: string; readonly untilMs: numb
 })
 
 export interface RecordStoreOptions extends SharingOptions {
-  /** Whether this node has a `cluster.secret`. Without one it shares no records. */
+  /** Whether this node has a `cluster.secret`. Without one, records are not replicated. */
   readonly isShared: boolean
   /** Whether this node is configured to join other nodes. */
   readonly joins: boolean
   readonly storage: RecordStorage | undefined
-  /** If set, the database is the backend, and `storage` holds only a copy. */
+  /** If set, the database is the backend and `storage` holds only a local copy. */
   readonly database?: Database | undefined
-  /** Returns the node that decides conditional writes if there is no database. */
+  /** Returns the node that coordinates conditional writes if there is no database. */
   readonly coordinator: () => string
 }
 
 /**
- * The records that all nodes hold and any node may write. Reads come from memory and never wait, so
- * they can be stale on a node that has missed a write. RecordBackend says what a write promises,
- * and RecordSharing how nodes catch up.
+ * The replicated record store. Every node holds all records, and any node may write. Reads are
+ * served from memory and never block, so they can be stale on a node that has missed a write. See
+ * RecordBackend for the write guarantees and RecordReplicator for how nodes catch up.
  *
- *     put ──▶ RecordBackend ──▶ Replica ──┬─▶ the handlers of the kind, and the workers
+ *     put ──▶ RecordBackend ──▶ Replica ──┬─▶ the kind's handlers, and the workers
  *                  ▲               ▲      ├─▶ RecordSaver ──▶ storage
- *       database ◀─┘               └──────┴─ RecordSharing ◀─▶ other nodes
+ *       database ◀─┘               └──────┴─ RecordReplicator ◀─▶ peers
  *
- * The primary process registers the kinds, and then calls `load`, `start`, `settle` and at last
- * `close`. A worker process has a copy, which the primary feeds through `follow` and `receive`.
+ * The primary process registers the kinds and then calls `load`, `start`, `finishStartup` and
+ * finally `close`. Each worker process has a copy, which the primary feeds through `subscribe` and
+ * `receive`.
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
@@ -94,43 +95,54 @@ export class RecordStore {
     this.declare(LEASE)
   }
 
-  /** The calls that the store answers for other nodes. */
+  /** The RPC handlers that the store serves to peers. */
   get handlers(): readonly CallHandler[] {
     return [this.clock.handler, ...this.sharing.handlers, ...this.backend.handlers]
   }
 
-  /** Undefined with a database, which decides by itself. */
+  /**
+   * The consensus module. Undefined with a database, which arbitrates conditional writes itself.
+   */
   get majority(): Majority | undefined {
     return this.backend instanceof EmbeddedBackend ? this.backend.majority : undefined
   }
 
-  /** Whether a starting node must get its records from peers, because no database has them. */
+  /** Whether a starting node must fetch its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isFilled !== true
   }
 
-  /** What ended before this time may be destroyed: no wrong clock has made it (history.ts). */
+  /**
+   * Data that expired before this time is safe to purge, even if the clock is wrong (see
+   * history.ts).
+   */
   get certainMs(): number {
     return this.replica.history.certainMs
   }
 
-  /** What time it is by the clocks of the cluster, for a write that must not trust this one. */
+  /** Returns the cluster's estimate of the time, for writes that must not trust the local clock. */
   async time(): Promise<ClusterTime> {
     return this.clock.check()
   }
 
-  /** The earliest time that may be true. Rejects with a RecordError if this clock is far off. */
+  /**
+   * Returns the lower bound of the cluster time. Rejects with a RecordError if the local clock is
+   * badly skewed.
+   */
   async trustedMs(): Promise<number> {
     if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
     return (await this.time()).earliestMs
   }
 
-  /** Makes kinds known whose changes need no handler, before `load`. */
+  /** Registers kinds that need no change handler. Call this before `load`. */
   declare(...kinds: readonly RecordKind<object>[]): void {
     this.handle(...kinds.map((kind) => recordHandler(kind, () => {})))
   }
 
-  /** Makes kinds known, before `load`. A kind may have several handlers. */
+  /**
+   * Registers kinds with their change handlers. Call this before `load`. A kind may have several
+   * handlers.
+   */
   handle(...handlers: readonly RecordHandler[]): void {
     this.replica.handle(...handlers)
   }
@@ -143,23 +155,29 @@ export class RecordStore {
     return [...this.replica.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
   }
 
-  /** Whether a record is in force or has expired, so whatever the clock says. */
+  /**
+   * Whether a record exists and has not been deleted. Ignores expiry, so it does not depend on the
+   * clock.
+   */
   has({ name }: RecordKind<object>, key: string): boolean {
     return this.replica.set.latest(name, key)?.value !== undefined
   }
 
-  /** When a record was deleted, by the time of the cluster; undefined 30 days later. */
+  /**
+   * Returns when a record was deleted, in cluster time. Undefined once its tombstone is purged
+   * after 30 days.
+   */
   deletedMs({ name }: RecordKind<object>, key: string): number | undefined {
     const latest = this.replica.set.latest(name, key)
     return latest?.value === undefined ? latest?.counter : undefined
   }
 
-  /** Works like `get`, also for a kind that this node does not know. */
+  /** Like `get`, but also works for kinds that this node does not know. */
   inForce({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
     return this.replica.set.get(kind, key, this.nowMs)
   }
 
-  /** Returns the newest version of every record, including deletions and expired records. */
+  /** Returns the newest version of every record, including tombstones and expired records. */
   all(): readonly SharedRecord[] {
     return [...this.replica.set.all()]
   }
@@ -168,24 +186,28 @@ export class RecordStore {
     return this.replica.kinds.get(kind)?.kind.hasPrivateKeys === true
   }
 
-  /** Calls `follower` with each new version of a record, deletions included. */
+  /** Calls `subscriber` with each new version of a record, including tombstones. */
   follow(follower: Follower): void {
     this.replica.follow(follower)
   }
 
-  /** In a worker: merges versions from the primary process, which alone talks to other nodes. */
+  /**
+   * Merges versions sent by the primary process. Used in workers, which do not talk to other nodes.
+   */
   receive(records: readonly SharedRecord[]): void {
     this.replica.receive(records)
   }
 
-  /** Validates a record from outside this process, and also its value if the kind is known. */
+  /** Validates a record from outside this process, including its value if the kind is known. */
   readonly parse: RecordParser = (parsed) => this.replica.parse(parsed)
 
   /**
-   * Writes a record. Resolves when the backend has stored it and the reachable nodes have answered.
-   * Rejects with a RecordError if the record exceeds a limit, if the cluster has no secret, if it
-   * has an end and the node's clock is far off, or if no disk or database confirms the write. In
-   * the last case it may still take effect (RecordBackend).
+   * Writes a record. Resolves once the backend has stored it and the reachable nodes have
+   * responded.
+   *
+   * Rejects with a RecordError if the record exceeds a limit, if the cluster has no secret, if the
+   * record has an expiry and the local clock is badly skewed, or if no disk or database confirms
+   * the write. In the last case the write may still take effect (see RecordBackend).
    */
   async put<Value extends object>(
     kind: RecordKind<Value>,
@@ -197,8 +219,8 @@ export class RecordStore {
   }
 
   /**
-   * Writes or deletes several records of a kind in one batch. Resolves and rejects like `put`. Of
-   * several changes of one key, the last one counts.
+   * Writes or deletes several records of one kind in a batch. Resolves and rejects like `put`. If a
+   * key appears more than once, the last change wins.
    */
   async putAll<Value extends object>(
     kind: RecordKind<Value>,
@@ -223,8 +245,8 @@ export class RecordStore {
   }
 
   /**
-   * Deletes the records that a tenant owns (`RecordKind.tenantOf`). Resolves with the outcome of
-   * the last write, or with undefined if there were none. Rejects like `put`.
+   * Deletes the records that a tenant owns (see `RecordKind.getTenantId`). Resolves with the result
+   * of the last write, or undefined if there was nothing to delete. Rejects like `put`.
    */
   async deleteOfTenant(tenantId: string): Promise<Written | undefined> {
     let written: Written | undefined
@@ -242,12 +264,12 @@ export class RecordStore {
   }
 
   /**
-   * Reads the backend's value of a record, and writes what `replace` makes of it, unless the record
-   * changes in between. `replace` also gets the backend's time, and returns undefined to leave the
-   * record as it is. Resolves with undefined if nothing was written; it does not retry after a
-   * conflict. Rejects like `put`, and in a minority unless `exclusion` is `best-effort`.
+   * Reads a record from the backend and writes the result of `replace`, unless the record changed
+   * in between. `replace` also receives the backend's time, and returns undefined to leave the
+   * record unchanged. Resolves with undefined if nothing was written, and does not retry after a
+   * conflict. Rejects like `put`, and also without a quorum unless `exclusion` is `best-effort`.
    *
-   * `put` and `delete` do not compare, so they can overwrite a conditional write at any time.
+   * `put` and `delete` are unconditional, so they can overwrite a conditional write at any time.
    */
   async compareAndSet<Value extends object>(
     kind: RecordKind<Value>,
@@ -260,7 +282,10 @@ export class RecordStore {
     return change && swap(change)
   }
 
-  /** The first half of `compareAndSet`, and `swap`, the second, for a caller with work between. */
+  /**
+   * Splits `compareAndSet` in two, for callers that do work in between: reads the record and
+   * returns a `swap` function that performs the conditional write.
+   */
   async readForSwap<Value extends object>(
     kind: RecordKind<Value>,
     key: string,
@@ -281,9 +306,9 @@ export class RecordStore {
   /**
    * Acquires or renews a lease, and resolves with whether `holder` now has it. Rejects like `put`.
    *
-   * The holder may rely on the lease for `durationMs`, counted from the start of this call. Nothing
-   * tells it when that time is over, so it must renew the lease or stop in time. If it crashes,
-   * others have to wait for the rest of the duration. A duration of 0 releases the lease.
+   * The holder may rely on the lease for `durationMs`, measured from the start of this call. It is
+   * not notified on expiry, so it must renew the lease or stop in time. If it crashes, others have
+   * to wait for the lease to expire. A duration of 0 releases the lease.
    *
    * With a database, a lease has one holder at a time, unless a failover loses its commit. Without
    * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
@@ -295,8 +320,8 @@ export class RecordStore {
       (held, nowMs) => {
         if (held !== undefined && held.holder !== holder && held.untilMs > nowMs) return undefined
         const untilMs = nowMs + Math.ceil(durationMs)
-        // Each node expires records by its own clock. The extra day keeps a node whose clock is
-        // fast from ending the lease early.
+        // Each node expires records by its own clock. The extra day keeps a node with a fast clock
+        // from expiring the lease early.
         return { value: { holder, untilMs }, expiresAtMs: untilMs + DAY_MS }
       },
       'best-effort',
@@ -304,20 +329,20 @@ export class RecordStore {
     return written !== undefined
   }
 
-  /** Writes the records of a backup (restore-plan.ts). Resolves and rejects like `put`. */
+  /** Restores records from a backup (see restore-plan.ts). Resolves and rejects like `put`. */
   async restore(
     backup: readonly SharedRecord[],
     overwrites: boolean,
   ): Promise<WrittenRecords & Pick<RestorePlan, 'skipped'>> {
     this.checkSharing()
-    // A fast clock would skip records as expired.
+    // With a fast clock, the restore would skip valid records as expired.
     if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
-    // Overwriting undoes removals, which is not for a minority to decide.
+    // Require a quorum, because overwriting can undo deletions.
     if (overwrites) await this.readForSwap(LEASE, 'restore')
     const { set, kinds } = this.replica
     const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
-    // Report the skips of the first plan. If the backend drafts again, the next plan counts the
-    // records that are already written as unchanged.
+    // Report the skip counts from the first plan. If the backend retries, later plans count the
+    // records already written as unchanged.
     let first: RestorePlan | undefined
     const kept = await this.backend.write(() => {
       const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, budgetOf }
@@ -330,30 +355,30 @@ export class RecordStore {
   }
 
   /**
-   * Reads the storage and the database. Rejects if the storage cannot be read, or is read-only. A
-   * database that is down is not an error: it is retried in the background.
+   * Loads the records from storage and the database. Rejects if the storage is unreadable or
+   * read-only. An unavailable database is not an error and is retried in the background.
    */
   async load(): Promise<void> {
     await this.replica.load()
     await this.database?.start()
   }
 
-  /** Begins to share records. Call it after gossip has started. */
+  /** Starts replication. Call this after gossip has started. */
   start(): void {
     this.state = 'running'
     this.advertise()
     void this.run()
   }
 
-  /** Merges all records that another node holds now. Rejects if that node does not deliver them. */
+  /** Pulls and merges all of a peer's current records. Rejects if the pull fails. */
   async catchUp(nodeId: string): Promise<void> {
     await this.sharing.pull(nodeId)
   }
 
   /**
-   * Ends the start; call it after the node has joined the cluster. If the node has a database but
-   * could not read it yet, this waits without a time limit until the records arrive, either from
-   * the database or from a serving node.
+   * Completes startup. Call this after the node has joined the cluster. If the node has a database
+   * but has not been able to read it yet, this waits indefinitely until the records arrive from
+   * either the database or a serving node.
    */
   async settle(): Promise<void> {
     const { options } = this
@@ -366,7 +391,7 @@ export class RecordStore {
     await this.database?.beginUploading()
   }
 
-  /** Offers the records to the other nodes and the database one last time, and saves a snapshot. */
+  /** Flushes the records to peers and the database one last time, and saves a snapshot. */
   async close(): Promise<void> {
     if (this.isSharing) await this.sharing.handOver()
     this.state = 'closed'
@@ -375,7 +400,7 @@ export class RecordStore {
     await this.replica.saver?.saveAll()
   }
 
-  /** Returns the use of each budget and the health of the storage, for the metrics. */
+  /** Returns the record counts, limits and storage health, for metrics. */
   readings(): RecordReadings {
     const kinds = Array.from(this.replica.kinds.values(), ({ kind: { name, budget } }) => {
       return { kind: name, budget, count: this.replica.set.liveCount(name) }
@@ -389,7 +414,7 @@ export class RecordStore {
     }
   }
 
-  /** What is wrong with the disk, the database and the clock now. */
+  /** Returns the current problems with the disk, the database and the clock. */
   faults(): readonly Fault[] {
     const faults = [this.replica.saver?.fault, this.database?.fault, this.clock.fault]
     return faults.filter((fault) => fault !== undefined)
@@ -414,7 +439,9 @@ export class RecordStore {
     }
   }
 
-  /** Pulls from serving nodes until one of them has settled. Resolves with whether one had. */
+  /**
+   * Pulls from serving peers until one has finished starting. Resolves with whether there was one.
+   */
   private async pullFromSettled(): Promise<boolean> {
     const { sharing } = this
     for (const { id, proxyAddress } of this.isSharing ? sharing.peers() : []) {
@@ -423,7 +450,7 @@ export class RecordStore {
     return false
   }
 
-  /** Refuses a write in a cluster without a secret, where it would never reach the other nodes. */
+  /** Rejects writes in a cluster without a secret, where they would never reach the other nodes. */
   private checkSharing(): void {
     const { isShared, joins } = this.options
     if (!isShared && (joins || this.sharing.peers().length > 0)) {
@@ -448,7 +475,7 @@ interface RecordReadings {
   }[]
   readonly unsaved: number
   readonly failures: number
-  /** Undefined without a database. */
+  /** Undefined if there is no database. */
   readonly isDatabaseUp: boolean | undefined
   readonly clockOffsetMs: number
 }

@@ -4,20 +4,23 @@ import type { Database } from '../database/database.ts'
 import { HEAD_IS_SOUND, LOCKS_IN_ORDER } from '../database/table-schema.ts'
 import { type RecordParser, type SharedRecord, hashOf } from './record.ts'
 
-/** The most rows that a node reads with one statement, or uploads with one. */
+/** The maximum number of rows read or uploaded per statement. */
 export const ROWS_MAX = 500
 
-/** How far a node has read the table. */
+/** A node's read position in the table. */
 export interface Cursor {
   /**
-   * Identifies the run of the server, and the files of the tables. It changes after a restart, a
-   * failover, a restore or a TRUNCATE, when commits may have been lost and their revisions may be
-   * used again, or the tables may have another owner.
+   * Identifies the server instance and the tables' files. It changes after a restart, failover,
+   * restore or TRUNCATE, any of which may lose commits, reuse their revisions or change the tables'
+   * owner.
    */
   readonly lineage: string
   /** The highest revision that the node has read. */
   readonly revision: number
-  /** The start of the table's history (history.ts); infinite until a node has filled the table. */
+  /**
+   * The start of the table's history (see history.ts). Infinite until a node has populated the
+   * table.
+   */
   readonly sinceMs: number
 }
 
@@ -26,9 +29,11 @@ export const NO_CURSOR: Cursor = { lineage: '', revision: 0, sinceMs: Number.POS
 interface Changes {
   readonly records: readonly SharedRecord[]
   readonly cursor: Cursor
-  /** Whether the old cursor was invalid. Then nothing was read, and the new one is at the start. */
+  /**
+   * Whether the old cursor was invalid. If so, nothing was read and the new cursor is at the start.
+   */
   readonly isReset: boolean
-  /** The time of the database, in milliseconds since 1970. */
+  /** The database's current time (Unix time in ms). */
   readonly nowMs: number
 }
 
@@ -36,7 +41,7 @@ const LINEAGE = `concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), 
   pg_relation_filenode('piko_records'), pg_relation_filenode(to_regclass('piko_cluster')))`
 const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
 
-/** Reads the rows after revision $1. The join yields one row even if nothing has changed. */
+/** Reads the rows after revision $1. The left join returns one row even if nothing has changed. */
 const CHANGES = `
   WITH ${LOCKS_IN_ORDER}
   SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
@@ -47,9 +52,9 @@ const CHANGES = `
   ORDER BY changed.revision`
 
 /**
- * Writes the rows that have not changed after the cursor ($1 and $2), and none if the cursor is
- * invalid. Each writer locks the one row of `piko_head` to get its revisions, so revisions are
- * committed in ascending order, and a reader's cursor never skips one.
+ * Upserts the rows that are unchanged since the cursor ($1 and $2), or none if the cursor is
+ * invalid. Each writer locks the single `piko_head` row to allocate revisions, so revisions commit
+ * in ascending order and a reader's cursor never skips one.
  */
 const PUT = `
   WITH ${LOCKS_IN_ORDER}, moved AS (
@@ -67,7 +72,7 @@ const PUT = `
     WHERE held.revision <= $2
   RETURNING encode(id, 'hex') AS id`
 
-/** A row of CHANGES. `pg` returns each bigint as text. */
+/** A result row of CHANGES_QUERY. `pg` returns bigints as strings. */
 interface ChangedRow {
   readonly lineage: string
   readonly head: string
@@ -79,15 +84,18 @@ interface ChangedRow {
 }
 
 /**
- * The table of records in PostgreSQL, with one row for each record. Every change gives its row a
- * new, higher revision, so a node finds all changes by asking for the revisions after its cursor.
+ * The PostgreSQL records table, with one row per record. Every change gives its row a new, higher
+ * revision, so a node finds all changes by querying for revisions after its cursor.
  *
- * Each method is a single statement. So a node that freezes holds no lock, a crash leaves nothing
- * half written, and a pooler in transaction mode works.
+ * Each method is a single statement. A frozen node therefore holds no locks, a crash leaves nothing
+ * half written, and connection poolers work in transaction mode.
  */
 export class RecordTable {
   private readonly database: Database
-  /** Set until damage is repaired. The repair may lose rows, so the cursor is reset then. */
+  /**
+   * Set from when corruption is detected until it is repaired. The repair may lose rows, so it
+   * resets the cursor.
+   */
   private wasDamaged = false
 
   constructor(database: Database) {
@@ -99,8 +107,8 @@ export class RecordTable {
   }
 
   /**
-   * Reads the next changes after a cursor. Rejects if a row is damaged, rather than skip what may
-   * be a revocation.
+   * Reads the next batch of changes after a cursor. Rejects if a row is corrupt, rather than
+   * skipping what might be a revocation.
    */
   async changes(after: Cursor, parse: RecordParser): Promise<Changes> {
     const { rows, last } = await this.read(after)
@@ -128,16 +136,18 @@ export class RecordTable {
     return { records, cursor: { lineage, revision, sinceMs }, isReset: false, nowMs }
   }
 
-  /** Rejects if the database would take no write now. */
+  /** Rejects if the database is not currently writable. */
   async probe(): Promise<void> {
     await this.database.probe()
   }
 
-  /** Writes the records whose rows have not changed after the cursor, and returns those records. */
+  /**
+   * Writes the records whose rows are unchanged since the cursor, and returns the records written.
+   */
   async put(records: readonly SharedRecord[], at: Cursor): Promise<readonly SharedRecord[]> {
     if (records.length === 0) return []
-    // The id is a hash, because a key may be too long for an index, or contain a NUL, which `text`
-    // cannot store.
+    // The row ID is a hash, because a key may be too long for an index or contain a NUL, which
+    // `text` cannot store.
     const ids = records.map(({ kind, key }) => hashOf(JSON.stringify([kind, key])))
     const rows = await this.database.query<{ readonly id: string }>(PUT, [
       at.lineage,
@@ -151,7 +161,7 @@ export class RecordTable {
     return records.filter((_, index) => taken.has((ids[index] as Buffer).toString('hex')))
   }
 
-  /** Notes that the table has all records of a node whose history begins at `sinceMs`. */
+  /** Records that the table holds all records of a node whose history starts at `sinceMs`. */
   async filledSince(sinceMs: number, at: Cursor): Promise<void> {
     await this.database.query(
       `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
@@ -159,7 +169,10 @@ export class RecordTable {
     )
   }
 
-  /** Deletes the rows whose `keptUntilMs` is before `certainMs`, if the database's clock agrees. */
+  /**
+   * Deletes the rows whose `keptUntilMs` is before both `watermarkMs` and the database's current
+   * time.
+   */
   async purge(certainMs: number): Promise<void> {
     await this.database.query(
       `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS})`,
@@ -167,7 +180,7 @@ export class RecordTable {
     )
   }
 
-  /** Reads the rows after a cursor. If the head is damaged, it has it mended and reads again. */
+  /** Reads the rows after a cursor. If `piko_head` is corrupt, repairs it and retries once. */
   private async read(after: Cursor): Promise<{ rows: readonly ChangedRow[]; last: ChangedRow }> {
     for (let tries = 0; tries < 2; tries++) {
       const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
@@ -179,7 +192,7 @@ export class RecordTable {
     throw new DatabaseError(
       'damaged',
       'piko_head has not exactly one row, or is behind the records',
-      'let the user insert into piko_head and delete from it, so that the node can repair it',
+      'grant the user INSERT and DELETE on piko_head so that the node can repair it',
     )
   }
 }

@@ -3,33 +3,34 @@ import { isObject, shaped } from '../../std/shape.ts'
 import type { RecordKind } from './record-kind.ts'
 
 /**
- * The kinds that 0.2.0 knows. All other kinds are called *later kinds*. The digest under the gossip
- * key `records` covers only the first kinds: a node of 0.2.0 drops any other kind, so it would
- * never reach a digest that includes one.
+ * The record kinds that 0.2.0 knows, called *legacy kinds*. All others are *later kinds*. The
+ * digest under the `records` gossip key covers only the legacy kinds, because a 0.2.0 node drops
+ * any other kind and could never match a digest that included one.
  */
 export const FIRST_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
 
 export type RecordValue = Readonly<Record<string, unknown>>
 
-/** One version of a record, as nodes exchange and store it. */
+/** One version of a record, in the form that nodes exchange and store. */
 export interface SharedRecord {
-  /** The name of a RecordKind. A node stores and passes on kinds that it does not know. */
+  /** The name of a RecordKind. Nodes store and forward kinds that they do not know. */
   readonly kind: string
   readonly key: string
   /**
-   * Versions are ordered by `counter`, and then by the `nodeId` of the writer. The counter is the
-   * time of the write in milliseconds since 1970, raised if necessary so that it exceeds the
-   * version that it replaces (`RecordSet.draft`).
+   * Versions are ordered by `counter`, then by the writer's `nodeId`. The counter is the write time
+   * (Unix time in ms), increased if necessary to exceed the version that it replaces (see
+   * `RecordSet.draft`).
    */
   readonly counter: number
   readonly nodeId: string
-  /** Undefined if this version is a deletion (a tombstone). */
+  /** Undefined if this version is a tombstone. */
   readonly value?: RecordValue | undefined
-  /** When the record stops having an effect. Undefined means never. */
+  /** When the record expires. Undefined means never. */
   readonly expiresAtMs?: number | undefined
   /**
-   * When nodes forget this version. Undefined means never. Until then even a deleted or expired
-   * record is kept, so that it wins against an older version that another node still has.
+   * When nodes may garbage-collect this version. Undefined means never. Until then even a deleted
+   * or expired record is retained, so that it overrides older versions that other nodes may still
+   * hold.
    */
   readonly keptUntilMs?: number | undefined
 }
@@ -39,29 +40,34 @@ const KIND = /^[!-~]{1,64}$/
 
 export type RecordId = Pick<SharedRecord, 'kind' | 'key'>
 
-/** Returns a map key that all versions of a record have in common. */
+/** Returns a map key that is the same for all versions of a record. */
 export function idOf({ kind, key }: RecordId): string {
   return `${kind}\n${key}`
 }
 
-/** Validates a record from another node, a file or the database; undefined if it is malformed. */
+/** Validates a record from a peer, a file or the database. Returns undefined if it is malformed. */
 export type RecordParser = (parsed: unknown) => SharedRecord | undefined
 
-/** Returns the text that digests and sizes are computed from. Every node gets the same text. */
+/**
+ * Returns the canonical serialization used for digests and sizes. It is identical on every node.
+ */
 export function recordText(record: SharedRecord): string {
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
   const fields = [kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs]
   return JSON.stringify(fields.map((field) => field ?? null))
 }
 
-/** Whether version `one` wins against `other`. Of two different versions, exactly one wins. */
+/**
+ * Whether `version` wins over `other`. This is a total order: of two different versions, exactly
+ * one wins.
+ */
 export function replaces(one: SharedRecord, other: SharedRecord): boolean {
   if (one.counter !== other.counter) return one.counter > other.counter
   if (one.nodeId !== other.nodeId) return one.nodeId > other.nodeId
   return recordText(one) > recordText(other)
 }
 
-/** Works like `replaces`, but a missing version counts as older than any other. */
+/** Like `supersedes`, but treats a missing version as older than any other. */
 export function isNewerThan(
   one: SharedRecord | undefined,
   other: SharedRecord | undefined,
@@ -82,11 +88,12 @@ const parseShape = shaped({
 })
 
 /**
- * Validates a record, and also its value if `kindOf` knows the kind; undefined if it is malformed.
+ * Validates a record, including its value if `findKind` knows the kind. Returns undefined if it is
+ * malformed.
  *
- * 0.2.0 and 0.3.0 stored and sent times with fractions of a millisecond, so times are rounded up.
- * The rounded version wins against the one that such a node still holds. That node then pulls it,
- * and the digests agree again.
+ * 0.2.0 and 0.3.0 stored and sent timestamps with fractional milliseconds, so timestamps are
+ * rounded up. The rounded version wins over the one that the older node still holds. That node then
+ * pulls it, and the digests match again.
  */
 export function parseRecord(
   parsed: unknown,
@@ -106,7 +113,7 @@ function parseExactly(parsed: unknown, kindOf: KindOf): SharedRecord | undefined
   const record = parseShape(parsed)
   if (record === undefined) return undefined
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
-  // A deletion always has `keptUntilMs`, so a record with neither that nor a value is damaged.
+  // A tombstone always has `keptUntilMs`, so a record with neither that nor a value is corrupt.
   if (!KIND.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
     return undefined
   if (value !== undefined && !fits(kindOf(kind), value)) return undefined
@@ -117,7 +124,9 @@ function fits(kind: RecordKind<object> | undefined, value: RecordValue): boolean
   return kind === undefined || kind.parse(value) !== undefined
 }
 
-/** Rounds the numbers whose names end in `Ms` up, and limits them to the safe integers. */
+/**
+ * Rounds up numeric properties whose names end in `Ms`, and clamps them to the safe integer range.
+ */
 function withWholeTimes(members: RecordValue): RecordValue {
   const entries = Object.entries(members).map(([name, member]) => {
     if (!name.endsWith('Ms') || typeof member !== 'number') return [name, member]

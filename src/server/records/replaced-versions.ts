@@ -2,26 +2,36 @@ import { shaped } from '../../std/shape.ts'
 import type { SharedRecord } from './record.ts'
 
 /**
- * What remains of deletions after they are forgotten: a bound on the versions that a set has
- * replaced. A version above the bound cannot have been deleted there; it has never arrived.
+ * An upper bound on the versions that a replica has superseded, which outlives the tombstones
+ * themselves. A version above the bound cannot have been deleted on that replica, so if it is
+ * missing, it never arrived.
  *
- * It is a version vector. That works because the counters of one writer rise, and because a set
- * takes another's vector only together with all its records. Only versions without an end count:
- * any other is forgotten no later than what has replaced it.
+ * This is a version vector. It works because each writer's counters increase, and because a replica
+ * adopts another's vector only together with all its records. Only versions without an expiry are
+ * tracked: any other version is purged no later than the version that replaced it.
  */
 export interface ReplacedVersions {
-  /** The bound for all writers. It stands in for whatever is not known exactly. */
+  /**
+   * A bound that applies to all writers. It is the conservative fallback for writers that are not
+   * listed.
+   */
   readonly floor: number
-  /** Higher bounds, for the writers with the highest ones. */
+  /** Per-writer bounds above the floor, for the writers with the highest counters. */
   readonly writers: readonly Writer[]
 }
 
 type Writer = Pick<SharedRecord, 'nodeId' | 'counter'>
 
-/** Each line of the log carries them, and a random node id is a new writer at each start. */
+/**
+ * Limits the vector's size, because every log line includes it and a node with a random ID becomes
+ * a new writer on each restart.
+ */
 const WRITERS_MAX = 24
 
-/** Of a set that keeps no account, as the database and older releases: it may be anything. */
+/**
+ * Returns a bound that covers every version up to `floor`. Used for replicas that keep no version
+ * vector, such as the database and older releases.
+ */
 export function allUntil(floor: number): ReplacedVersions {
   return { floor, writers: [] }
 }

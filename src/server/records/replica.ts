@@ -17,7 +17,7 @@ import { type RecordStorage, RecordSaver } from './record-saver.ts'
 import { RecordSet } from './record-set.ts'
 import { type RecordParser, type RecordValue, type SharedRecord, parseRecord } from './record.ts'
 
-/** How long workers keep the deletion that tells them of a dropped record. */
+/** How long workers keep the temporary tombstone that represents a dropped record. */
 const DROP_KEPT_MS = 60_000
 
 const DISK_FULL: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
@@ -30,26 +30,26 @@ interface ReplicaOptions {
   readonly clock: ClusterClock
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
   readonly logger: Logger
-  /** Gets each new version, from any source, to pass it on to other nodes and the database. */
+  /** Receives each new version, from any source, to forward it to peers and the database. */
   readonly changed: Follower
 }
 
 /**
- * The copy of the records in this process. It puts each change into force, tells the workers, and
- * saves it. It talks to no other node: sharing and the backends bring it their versions.
+ * This process's copy of the records. It applies each change, notifies the workers and persists it.
+ * It does not talk to other nodes: the replicator and the backends pass it their versions.
  */
 export class Replica {
   readonly set = new RecordSet((record, previous) => this.history.took(record, previous))
   readonly clock: ClusterClock
   readonly history: OwnHistory
   readonly kinds = new Map<string, RecordHandler>()
-  /** Set only after `load` has read the storage, so that a damaged file is never overwritten. */
+  /** Set only after `load` has read the storage, so that a corrupt file is never overwritten. */
   saver: RecordSaver | undefined
-  /** Whether the node has finished `RecordStore.settle`. */
+  /** Whether the node has completed `RecordStore.finishStartup`. */
   isSettled = false
   private readonly options: ReplicaOptions
   private readonly followers: Follower[] = []
-  /** The time of the last `expire`, and the bound of the last purge. */
+  /** The time of the last `expire` call, and the watermark of the last purge. */
   private expiredMs = 0
   private purgedMs = 0
 
@@ -59,7 +59,7 @@ export class Replica {
     this.history = new OwnHistory({ ...options, save: async () => this.saver?.save([]) })
   }
 
-  /** Validates a record from outside this process, and also its value if the kind is known. */
+  /** Validates a record from outside this process, including its value if the kind is known. */
   readonly parse: RecordParser = (parsed) =>
     parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
 
@@ -67,7 +67,7 @@ export class Replica {
     for (const added of handlers) {
       const { kind } = added
       const earlier = this.kinds.get(kind.name)
-      assert(earlier === undefined || earlier.kind === kind, `one kind named ${kind.name}`)
+      assert(earlier === undefined || earlier.kind === kind, `a different record kind is already registered as ${kind.name}`)
       const both = recordHandler(kind, (key, record) => {
         earlier?.changed(key, record)
         added.changed(key, record)
@@ -81,8 +81,9 @@ export class Replica {
   }
 
   /**
-   * Reads the storage and rewrites it, so that a read-only disk fails the start. A disk that has
-   * filled up under the node does not: the node would have run on, had it not been restarted.
+   * Reads the storage and rewrites it, so that startup fails on a read-only disk. A disk that
+   * filled up while the node was running does not fail startup, since the node would have kept
+   * running without the restart.
    */
   async load(): Promise<void> {
     const { storage, logger } = this.options
@@ -90,8 +91,8 @@ export class Replica {
     const saved = await storage.read(this.parse)
     const { records = [] } = saved ?? {}
     if (saved !== undefined) this.history.resume(saved.history, saved.savedAtMs)
-    // Merge without a size bound, because the next snapshot would erase what did not fit. Merge as
-    // of time 0, so that a deletion past its `keptUntilMs` still removes the version before it.
+    // Merge without a size limit, or the next snapshot would erase whatever did not fit. Merge as
+    // of time 0, so that a tombstone past its `keptUntilMs` still removes the version before it.
     this.set.merge(records, 0, false)
     this.expire()
     this.notify([...this.set.all()])
@@ -124,7 +125,7 @@ export class Replica {
     this.saver?.tick()
   }
 
-  /** Returns the next version of a record. Throws a RecordError if a reader would not take it. */
+  /** Builds the next version of a record. Throws a RecordError if readers would reject it. */
   draft(
     { name: kind, budget }: RecordKind<object>,
     key: string,
@@ -141,8 +142,8 @@ export class Replica {
   }
 
   /**
-   * Puts newer versions into force before it returns, and resolves with whether they, and all
-   * earlier ones, are on the disk. `isBounded` is that of `RecordSet.merge`. Never rejects.
+   * Applies newer versions synchronously, and resolves with whether they and all earlier versions
+   * have been persisted. See `RecordSet.merge` for `isBounded`. Never rejects.
    */
   async merge(sent: readonly SharedRecord[], isBounded = true): Promise<boolean> {
     const { saver } = this
@@ -158,11 +159,12 @@ export class Replica {
   receive(records: readonly SharedRecord[]): void {
     this.notify(this.set.expire(this.nowMs))
     this.notify(this.set.merge(records, this.nowMs, false))
-    // The primary process keeps what is forgotten, and sends it again if the clock goes back.
+    // Workers can purge immediately: the primary keeps purgeable versions and resends them if the
+    // clock goes back.
     this.set.purge(this.nowMs)
   }
 
-  /** Drops records whose deletions this node has missed. */
+  /** Drops records whose tombstones this node has missed. */
   drop(dropped: readonly SharedRecord[]): void {
     if (dropped.length === 0) return
     const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
@@ -170,8 +172,8 @@ export class Replica {
     this.options.logger.warn(text, { records: dropped.length, kinds })
     for (const record of dropped) this.set.drop(record)
     this.notify(dropped)
-    // Workers can only merge versions, so each dropped record reaches them as a short-lived
-    // deletion.
+    // Workers can only merge versions, so each dropped record is sent to them as a short-lived
+    // tombstone.
     const keptUntilMs = this.nowMs + DROP_KEPT_MS
     const deletions = dropped.map(({ kind, key, counter, nodeId }) => {
       return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
@@ -180,7 +182,10 @@ export class Replica {
     void this.saver?.saveAll()
   }
 
-  /** Follows the clock, also when it goes back, and destroys what is certainly over. */
+  /**
+   * Updates record phases for the current time, even if the clock went back, and purges versions
+   * below the GC watermark.
+   */
   expire(): void {
     const { set, history, nowMs } = this
     const moved = set.expire(nowMs)

@@ -2,13 +2,13 @@ import { RecordError, type RecordSet } from './record-set.ts'
 import { type SharedRecord, idOf, isNewerThan } from './record.ts'
 
 /**
- * Why a record of a backup is skipped: it has expired, the node has the same content, or it was
- * changed or deleted after the backup.
+ * Why a record from a backup is skipped: it has expired, the node already has the same content, or
+ * it was changed or deleted after the backup.
  */
 type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
 
 export interface RestorePlan {
-  /** The versions to write, at most one for each record. */
+  /** The versions to write, at most one per record. */
   readonly records: readonly SharedRecord[]
   readonly skipped: Readonly<Record<Skip, number>>
 }
@@ -21,10 +21,11 @@ interface RestoreTarget {
 }
 
 /**
- * Decides which records of a backup to write, and changes nothing itself. The records keep their
- * old versions, so any later change or deletion still wins, even one on a node that is unreachable
- * now. With `overwrites`, a record that this node knows to be changed or deleted since gets a new
- * version, and so wins. Throws a RecordError if the records do not fit.
+ * Decides which records from a backup to write, without changing any state. Records keep their
+ * original versions, so any later change or deletion still wins, even one on a node that is
+ * currently unreachable. With `overwrites`, a record that this node knows was changed or deleted
+ * since the backup gets a new version, so the backup wins. Throws a RecordError if the records
+ * exceed a limit.
  */
 export function planRestore(
   backup: readonly SharedRecord[],

@@ -3,14 +3,14 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
-/** Returns a random key for one export, in hexadecimal. */
+/** Generates a random hex-encoded key for a single export. */
 export function newSealKey(): string {
   return randomBytes(32).toString('hex')
 }
 
 /**
- * Encrypts records that contain private keys, for an export through the admin API. The result is
- * the base64 of the nonce, the AES-256-GCM ciphertext and the tag.
+ * Encrypts records that contain private keys, for export through the admin API. Returns the nonce,
+ * the AES-256-GCM ciphertext and the tag, concatenated and base64-encoded.
  */
 export function sealRecords(records: readonly object[], key: string): string {
   const nonce = randomBytes(NONCE_BYTES)
@@ -19,7 +19,9 @@ export function sealRecords(records: readonly object[], key: string): string {
   return Buffer.concat(parts).toString('base64')
 }
 
-/** Decrypts the result of `sealRecords`. Throws if the key is wrong or the text was altered. */
+/**
+ * Decrypts the result of `sealRecords`. Throws if the key is wrong or the data was tampered with.
+ */
 export function openRecords(sealed: string, key: string): object[] {
   const bytes = Buffer.from(sealed, 'base64')
   const nonce = bytes.subarray(0, NONCE_BYTES)

@@ -5,39 +5,38 @@ import { CoalescedWrites } from '../../std/serial-queue.ts'
 import { jsonOf } from '../../std/shape.ts'
 import { closedWithChecksum, hasRightChecksum } from './checksum.ts'
 
-/** The modes of files and folders in `state_dir`, which may hold the keys of tenants. */
+/** The permissions for files and directories in `state_dir`, which may contain tenant keys. */
 export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
 
 /**
- * The format that this build writes, and the newest that it reads. A file without a number has
- * format 1. Raise it only if an older release would misread a file; a new kind of record is no
- * reason.
+ * The format version that this build writes, and the highest that it can read. A file without a
+ * version is format 1. Increase it only if an older release would misread a file. A new record kind
+ * does not require that.
  */
 const STATE_FORMAT = 1
 
-/** How many items of a list are written at a time. */
+/** How many array items are serialized per chunk. */
 const PIECE_ITEMS = 250
 
-/** A state file cannot be used, and an operator has to decide what to do with it. */
+/** A state file is unusable and needs operator intervention. */
 export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer-format'> {
   override readonly name = 'StateFileError'
 }
 
 interface StateFileOptions {
-  /** Whether `write` adds a checksum. `read` verifies one in any file that has it. */
+  /** Whether `write` adds a checksum. `read` always verifies a checksum if one is present. */
   readonly hasChecksum?: boolean
-  /** What the operator can do about damage. */
+  /** The advice shown to the operator if the file is corrupt. */
   readonly remedy?: string
 }
 
 /**
- * A JSON file in `state_dir` that is replaced atomically. The new content is written to a temporary
- * file, synced to the disk, and renamed. So after a crash or on a full disk, the file has either
- * its old content or its new content, never a mix. Writes that arrive during a write are batched
- * into the next one.
+ * A JSON file in `state_dir` that is replaced atomically: the new content is written to a temporary
+ * file, fsynced and renamed. After a crash or on a full disk, the file therefore has either its old
+ * or its new content, never a mix. Writes that arrive during a write are batched into the next one.
  *
- * Only one StateFile may write a file. Other processes are kept out by the lock of the directory
- * (cli/state-dir-lock.ts).
+ * Only one StateFile may write a given file. Other processes are excluded by the directory lock
+ * (see cli/state-dir-lock.ts).
  */
 export class StateFile {
   private readonly path: string
@@ -50,7 +49,7 @@ export class StateFile {
   }
 
   /**
-   * Resolves with the content without its format number, or with undefined if there is no file.
+   * Resolves with the content minus its format version, or undefined if the file does not exist.
    * Rejects with a StateFileError.
    */
   async read(): Promise<Readonly<Record<string, unknown>> | undefined> {
@@ -61,31 +60,35 @@ export class StateFile {
     if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
     const { format = 1, checksum, ...content } = parsed as Record<string, unknown>
     if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
-      throw this.damaged('its format is not a number from 1')
+      throw this.damaged('its format is not a positive integer')
     }
     if (format <= STATE_FORMAT) {
       if (checksum === undefined || hasRightChecksum(text.trimEnd())) return content
-      throw this.damaged('its checksum is wrong (if you edited it, remove the member "checksum")')
+      throw this.damaged('its checksum does not match (if you edited the file, remove the "checksum" property)')
     }
     throw new StateFileError(
       'newer-format',
       `the state file ${this.path} has format ${format}, and this release reads format ` +
-        `${STATE_FORMAT}; run the release that wrote it, or move it away to begin without it`,
+        `${STATE_FORMAT}; run the release that wrote it, or move the file aside to start ` +
+        'without it',
     )
   }
 
-  /** Returns the error for invalid content. `error` must not quote it, as it may hold keys. */
+  /**
+   * Builds the error for invalid content. `error` must not quote the content, which may contain
+   * keys.
+   */
   damaged(error: string): StateFileError {
-    const { remedy = 'move it away to begin without it, or restore it from a backup' } =
+    const { remedy = 'move it aside to start without it, or restore it from a backup' } =
       this.options
     const text = `the state file ${this.path} cannot be read; ${remedy}: ${error}`
     return new StateFileError('damaged', text)
   }
 
   /**
-   * Resolves when the content is on the disk. Calls that are batched share the `content` of the
-   * first one, so it must return the state as it is when the write begins. Its lists are read
-   * while the write goes on, and must not change.
+   * Resolves once the content is on disk. Batched calls share the first call's `content` function,
+   * so it must return the state as of when the write starts. Arrays in the content are read during
+   * the write and must not be mutated.
    */
   async write(content: () => object): Promise<void> {
     return this.writes.run(async () => {
@@ -96,13 +99,13 @@ export class StateFile {
   }
 
   /**
-   * Creates the folder if it is missing, and resolves with the file's text, or with undefined if
-   * there is no file. Rejects with a StateFileError.
+   * Creates the directory if needed and resolves with the file's text, or undefined if the file
+   * does not exist. Rejects with a StateFileError.
    */
   async readText(): Promise<string | undefined> {
     const folder = dirname(this.path)
     await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((cause: unknown) => {
-      throw new StateFileError('unreadable', `state_dir ${folder} cannot be made`, { cause })
+      throw new StateFileError('unreadable', `state_dir ${folder} cannot be created`, { cause })
     })
     try {
       return await readFile(this.path, 'utf8')
@@ -134,8 +137,8 @@ export class StateFile {
 }
 
 /**
- * The JSON of an object without its last brace, in pieces. As one text, a long list of records
- * would stop the node for a second and take its size in memory several times.
+ * Serializes an object to JSON in chunks, without the closing brace. Serializing a long record list
+ * as one string would block the event loop for a second and need several times its size in memory.
  */
 function* openJsonOf(content: object): Generator<string> {
   let text = '{'
@@ -155,9 +158,9 @@ function* openJsonOf(content: object): Generator<string> {
   yield text
 }
 
-/** Syncs the folder of a file, so that the file's name survives a power loss. */
+/** Fsyncs a file's parent directory, so that the directory entry survives a power loss. */
 export async function syncFolderOf(path: string): Promise<void> {
-  // Windows cannot open a folder, and does not need this step.
+  // Windows cannot open directories and does not need this step.
   if (process.platform !== 'win32') await syncAndClose(await open(dirname(path)))
 }
 

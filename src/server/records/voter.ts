@@ -2,43 +2,54 @@ import { shaped } from '../../std/shape.ts'
 import type { Replica } from './replica.ts'
 import type { StateFile } from './state-file.ts'
 
-/** How many ids of earlier starts a `state_dir` remembers, besides those that still count. */
+/**
+ * How many previous node IDs a `state_dir` remembers, in addition to those that are still members.
+ */
 const IDS_KEPT = 8
 
-/** Orders decisions. A node takes a `term` that is higher than all before it, and counts from 1. */
+/**
+ * A Paxos ballot number, called `stamp` on the wire and on disk. A new proposer picks a `term`
+ * higher than all earlier ones, and numbers its proposals with `count`, starting from 1.
+ */
 export interface Stamp {
   readonly term: number
   readonly nodeId: string
   readonly count: number
 }
 
-/** What a node has asked the members to agree to. It holds once a majority has accepted it. */
+/**
+ * A value proposed to the voters, called `decision` on the wire. It is committed once a quorum
+ * accepts it.
+ */
 export interface Decision {
   readonly stamp: Stamp
-  /** The nodes that count, the one that has done so the longest first. */
+  /** The voter set, longest-serving first. */
   readonly members: readonly string[]
-  /** While the members change: those from before. Both lists need a majority. */
+  /**
+   * The previous voter set, during a membership change. Both sets then need a quorum (joint
+   * consensus).
+   */
   readonly former?: readonly string[] | undefined
-  /** The versions that it writes. They are in no record set before the decision holds. */
+  /** The record versions to write. No replica applies them until the proposal is committed. */
   readonly records: readonly unknown[]
 }
 
-/** What a node keeps in its `state_dir`. */
+/** The acceptor state that a node persists in its `state_dir`. */
 interface Saved {
-  /** The ids under which the directory has voted, the current one last. */
+  /** The node IDs that this directory has voted under, ending with the current one. */
   readonly ids: readonly string[]
-  /** The node takes part in nothing with a lower stamp. */
+  /** The highest ballot promised. The voter rejects any request with a lower ballot. */
   readonly promised?: Stamp | undefined
-  /** The last decision that it accepted. It holds the records of all decisions before that. */
+  /** The last proposal accepted. The voter has the records of all commits before it. */
   readonly accepted?: Decision | undefined
 }
 
-/** How a node describes itself to one that wants to decide. */
+/** A voter's response to a poll, prepare or accept request. */
 export interface Vote extends Saved {
   readonly nodeId: string
   readonly phase: 'starting' | 'serving' | 'stopping'
   readonly hasDisk: boolean
-  /** Whether it has reason to think that there are nodes which it has never heard. */
+  /** Whether the node suspects that the cluster has nodes that it has never heard from. */
   readonly isInDoubt: boolean
 }
 
@@ -50,7 +61,7 @@ interface VoterOptions {
   readonly sharing: { pull(nodeId: string): Promise<unknown> }
 }
 
-/** This node's part in the decisions of a majority (majority.ts): what it promised and accepted. */
+/** The Paxos acceptor (see consensus.ts). It persists what this node has promised and accepted. */
 export class Voter {
   private readonly options: VoterOptions
   private file: VoterFile | undefined
@@ -71,11 +82,14 @@ export class Voter {
     return this.file !== undefined
   }
 
-  /** Rejects with a StateFileError. */
+  /**
+   * Loads the persisted acceptor state. Rejects with a StateFileError if it is unreadable or
+   * corrupt.
+   */
   async load(file: VoterFile): Promise<void> {
     const content = await file.read()
     const saved = content === undefined ? { ids: [] } : parseSaved(content)
-    if (saved === undefined) throw file.damaged('it does not say which nodes count')
+    if (saved === undefined) throw file.damaged('it does not contain valid voter state')
     const { nodeId } = this.options
     const { members = [], former = [] } = saved.accepted ?? {}
     const ids = saved.ids
@@ -85,12 +99,18 @@ export class Voter {
     this.file = file
   }
 
-  /** Resolves when the promise is on the disk. Rejects if a stamp as high has one. */
+  /**
+   * Promises a ballot and resolves once that is persisted. Rejects if an equal or higher ballot was
+   * promised.
+   */
   async promise(stamp: Stamp): Promise<void> {
     await this.save(stamp, this.state.accepted)
   }
 
-  /** `previous` is the decision before this one, if the sender knows that it holds. */
+  /**
+   * Accepts a proposal. `previous` is the preceding ballot, if the proposer knows that it was
+   * committed.
+   */
   async accept(decision: Decision, previous: Stamp | undefined): Promise<void> {
     await this.catchUp(decision.stamp.nodeId, previous)
     const isSaved = await this.options.replica.merge([])
@@ -98,7 +118,10 @@ export class Voter {
     await this.save(decision.stamp, decision)
   }
 
-  /** Gets the records of a decision that holds, and of all before it, from a node that has them. */
+  /**
+   * Ensures that this node has the records of a committed ballot and all earlier ones, pulling them
+   * from `nodeId` if necessary.
+   */
   async catchUp(nodeId: string, stamp: Stamp | undefined): Promise<void> {
     const { sharing } = this.options
     const { accepted } = this.state
@@ -108,14 +131,16 @@ export class Voter {
     } else await sharing.pull(nodeId)
   }
 
-  /** Merges the records of a decision that holds, also those that a fast clock calls forgotten. */
+  /**
+   * Applies the records of a committed proposal, even those that a fast clock considers purgeable.
+   */
   async enforce(records: readonly unknown[]): Promise<void> {
     const { replica } = this.options
     const parsed = records.flatMap((record) => replica.parse(record) ?? [])
     await replica.merge(parsed, false)
   }
 
-  /** Ends all voting, because another process may own the directory from now on. */
+  /** Stops voting, because another process may take over the directory from now on. */
   async close(): Promise<void> {
     this.isClosed = true
     await this.writing?.catch(() => {})
@@ -130,7 +155,10 @@ export class Voter {
   }
 }
 
-/** Negative if `one` is the lower stamp. A missing stamp is lower than any other. */
+/**
+ * Returns a negative number if `left` is the lower ballot. A missing ballot is lower than any
+ * other.
+ */
 export function compare(one: Stamp | undefined, other: Stamp | undefined): number {
   if (one === undefined || other === undefined) return (one ? 1 : 0) - (other ? 1 : 0)
   if (one.term !== other.term) return one.term - other.term

@@ -11,7 +11,7 @@ import type { RelaySpan } from './relay-span.ts'
 
 interface Joined {
   readonly tunnel: Stream
-  /** The handlers of the streams of the relay (`fromA`) and of the tunnel. */
+  /** The splice handlers for the relay stream (`fromA`) and the tunnel stream (`fromB`). */
   spliced: SplicedHandlers
 }
 
@@ -21,10 +21,10 @@ interface FirstResponseOptions {
   readonly kind: CarriedKind
   /** The first bytes of the request. */
   readonly start: Buffer
-  /** Whether another upstream of this node may reach its service. */
+  /** Whether another upstream on this node may be able to reach the service. */
   readonly hasSibling: () => boolean
   readonly connections: DisappearedClients<ClientConnection>
-  /** Of a request that is recorded. */
+  /** The tracing span, if the request is sampled. */
   readonly span: RelaySpan | undefined
 }
 
@@ -32,7 +32,10 @@ const STATUS_AT = 'HTTP/1.1 '.length
 const [ONE, ZERO] = Buffer.from('10')
 const SPACE = 0x20
 
-/** Whether a response begins with a 101. One after another 1xx is not noticed. */
+/**
+ * Whether a response starts with status 101. A 101 that follows another 1xx response is not
+ * detected.
+ */
 function switchesProtocols(response: Uint8Array): boolean {
   return (
     response[STATUS_AT] === ONE &&
@@ -42,10 +45,10 @@ function switchesProtocols(response: Uint8Array): boolean {
 }
 
 /**
- * Waits for the event that decides the verdict, while the request's bytes flow already: the first
- * byte of the upstream's response, or the confirmation that a TCP connection has reached its
- * service. Agents that cannot confirm have at least taken its stream. From then on the splice
- * handles the tunnel by itself.
+ * Waits for the event that determines the relay verdict, while the request bytes are already being
+ * forwarded. That event is the first byte of the upstream's response or, for a TCP connection, the
+ * agent's confirmation that it reached the service. For agents that cannot confirm, accepting the
+ * stream is enough. After that, the splice handles the tunnel stream directly.
  */
 export class FirstResponse implements StreamHandler {
   private readonly relay: Stream
@@ -67,7 +70,10 @@ export class FirstResponse implements StreamHandler {
     this.span = options.span
   }
 
-  /** `makesPlain`: the request is written for `late-trailers`, which the listener lacks. */
+  /**
+   * Splices the relay stream to the tunnel stream. `stripsLateTrailers` is set if the request uses
+   * the `late-trailers` encoding, which the listener does not support.
+   */
   join(
     tunnel: Stream,
     request: Uint8Array,
@@ -111,8 +117,9 @@ export class FirstResponse implements StreamHandler {
   }
 
   /**
-   * The tunnel has fallen silent. What the other node can send again (`Attempts.silent`) ends as if
-   * the tunnel had. The head counts as body here, so that no request ends which it cannot repeat.
+   * Called when the tunnel stops responding. A request that the relaying node can retry (see
+   * `Attempts.silent`) is failed as if the tunnel had closed. The head counts towards the body size
+   * limit here, so a request that cannot be retried is never failed.
    */
   silent(error: YamuxError): void {
     const isKept = this.relay.receivedBytes <= REPEATED_BYTES_MAX
@@ -137,11 +144,14 @@ export class FirstResponse implements StreamHandler {
   private taken(): void {
     this.relay.write(Uint8Array.of(RelayVerdict.taken))
     this.joined?.tunnel.attach(this.joined.spliced.fromB)
-    // A connection may last for days: its span shows how long it took to open.
+    // A connection may last for days, so its span covers only the time it took to open.
     if (this.connection !== undefined) this.span?.ended()
   }
 
-  /** The client may end its direction and go on reading: a node that leaves looks after it. */
+  /**
+   * Tracks the connection so that shutdown can clean it up, since the client may half-close and
+   * keep reading.
+   */
   private watchConnection(joined: Joined): void {
     this.connection = new RelayedConnection(this.relay, joined.tunnel, this.connections)
     joined.spliced = this.connection.watch(joined.spliced)
@@ -157,20 +167,20 @@ export class FirstResponse implements StreamHandler {
 }
 
 /**
- * Sends a verdict by which the request was not acted on, and why: nodes of earlier builds read no
- * more than the verdict.
+ * Sends a verdict saying that the request was not processed, followed by the reason. Older nodes
+ * read only the verdict.
  */
 export function refuse(relay: Stream, verdict: RelayVerdict, reason = ''): void {
-  // The rest of the request may be on its way until the other node has read the verdict.
+  // Discard the rest of the request, which keeps arriving until the peer has read the verdict.
   relay.attach(DISREGARD)
   relay.write(Buffer.from([verdict, ...Buffer.from(reason, 'latin1')]))
   relay.end()
 }
 
-/** The handlers of the two streams of a splice. */
+/** The handlers for the two streams of a splice. */
 type SplicedHandlers = ReturnType<typeof spliceStreams>
 
-/** A TCP connection that was relayed to this node, or a request that became one by its upgrade. */
+/** A TCP connection or upgraded HTTP connection that was relayed to this node. */
 class RelayedConnection implements ClientConnection {
   private readonly relay: Stream
   private readonly tunnel: Stream
@@ -184,14 +194,14 @@ class RelayedConnection implements ClientConnection {
     connections.add(this)
   }
 
-  /** Handlers of the two streams in place of `spliced`, which note the end of the connection. */
+  /** Wraps the splice handlers so that they detect when the connection closes. */
   watch({ fromA, fromB }: SplicedHandlers): SplicedHandlers {
     const watched = { fromA: this.watched(fromA), fromB: this.watched(fromB) }
     this.relay.attach(watched.fromA)
     return { ...watched, fromB: { ...watched.fromB, reset: (error) => this.lost(error, fromB) } }
   }
 
-  /** A client without a service is not waited for either. */
+  /** Also true if the service has closed, since there is then no reason to wait for the client. */
   get hasClientEnded(): boolean {
     return this.relay.peerEnded || this.hasServiceLeft
   }
@@ -211,8 +221,8 @@ class RelayedConnection implements ClientConnection {
   }
 
   /**
-   * An agent without half-close has ended both directions. A client that knows half-close ends its
-   * own when it likes.
+   * Handles a tunnel stream reset. An agent without half-close support closes both directions at
+   * once, while a client that supports half-close is left to close its own direction.
    */
   private lost(error: YamuxError, handler: StreamHandler): void {
     if (error.code !== 'ended' || this.relay.peerEnded) {

@@ -7,7 +7,7 @@ import { DISREGARD } from '../upstreams/connection-pin.ts'
 import { PlainRequest } from './plain-request.ts'
 
 const POST = 'POST / HTTP/1.1\r\nHost: e\r\n'
-/** Its first line looks like the option, and is the client's. */
+/** A client body whose first line looks like the late-trailers option. */
 const BODY = 'Connection: x-piko-takes-trailers\r\n\r\n'
 const SIZED = `${POST}X-Content-Length: 1\r\ncontent-length: ${BODY.length}\r\n\r\n`
 
@@ -16,7 +16,7 @@ test.each([
   ['chunks', `${POST}Transfer-Encoding: chunked\r\n\r\n`, '1\r\na\r\n0\r\nb: c\r\n\r\n', undefined],
   ['a length and trailers', SIZED, BODY, 'b: c\r\n\r\n'],
   ['a length of 0 and no trailers', `${POST}content-length: 0\r\n\r\n`, '', '\r\n'],
-])('a request with %s is plain, however it is cut', (_, head, body, trailers) => {
+])('PlainRequest: converts a request with %s to plain HTTP/1.1, however it is chunked', (_, head, body, trailers) => {
   const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
   fc.assert(
     fc.property(fc.integer({ min: 1, max: sent.length }), (size) => {

@@ -3,21 +3,22 @@ import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
-/** Far beyond any head that the other node accepts from a client. */
+/** Far larger than any request head that the relaying node accepts from a client. */
 const HEAD_BYTES_MAX = 16 * 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
 /**
- * Makes plain HTTP/1.1 of a relayed request, for a listener without `late-trailers`: the node that
- * relays cannot know which listener gets it. Stands before the splice of the two streams.
+ * Converts a relayed request to plain HTTP/1.1 for a listener that does not support
+ * `late-trailers`. This happens on the owner, because the relaying node cannot know which listener
+ * will get the request. It sits in front of the splice between the two streams.
  */
 export class PlainRequest implements StreamHandler {
   private readonly relay: Stream
   private readonly tunnel: Stream
   private readonly splice: StreamHandler
-  /** The part of the head that has come; undefined after the head. */
+  /** The part of the head received so far. Undefined once the head is complete. */
   private head: string | undefined = ''
-  /** Bytes of the body that are still to pass. */
+  /** The number of body bytes still to be forwarded. */
   private bodyBytes = 0
 
   constructor(relay: Stream, tunnel: Stream, splice: StreamHandler) {
@@ -47,7 +48,7 @@ export class PlainRequest implements StreamHandler {
     this.splice.reset(error)
   }
 
-  /** Returns the bytes after the head. */
+  /** Buffers the request head and forwards it once complete. Returns the bytes after the head. */
   private readHead(before: string, bytes: Uint8Array): Uint8Array {
     const text = before + decodeLatin1(bytes, 0, bytes.length)
     const at = text.indexOf(HEAD_END, before.length - HEAD_END.length)

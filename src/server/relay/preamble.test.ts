@@ -24,7 +24,7 @@ test.each([
   [{ step: 'pinned', connectionId: ID }, 3],
   [{ step: 'single' }, 4],
   [{ step: 'over', connectionId: ID }, 5],
-] as const)('preamble: a login is read as it was written: %j', (pinning, kind) => {
+] as const)('preamble: round-trips the pinning state %j', (pinning, kind) => {
   const bytes = encodePreamble({ ...PLAIN, pinning })
   expect(bytes[4]).toBe(kind)
   const read = { kind: 'preamble', preamble: { ...PLAIN, pinning }, byteLength: bytes.length }
@@ -48,7 +48,7 @@ const preambles: fc.Arbitrary<RelayPreamble> = fc.record({
   proxyHeader: fc.constantFrom(undefined, Uint8Array.of(13, 10, 0), new Uint8Array(52)),
 })
 
-test('preamble: a recorded request for a listener names both, also within a login', () => {
+test('preamble: carries both the trace context and the listener ID, including on a pinned request', () => {
   const pinning = { step: 'first', connectionId: ID } as const
   const preamble = { ...PLAIN, pinning, trace: TRACE, listenerId: ID.replace('0', 'f') }
   const bytes = encodePreamble(preamble)
@@ -56,7 +56,7 @@ test('preamble: a recorded request for a listener names both, also within a logi
   expect(decodePreamble(bytes.subarray(0, -1))).toEqual({ kind: 'more' })
 })
 
-test('preamble: every preamble is decoded as it was encoded, whatever follows it', () => {
+test('preamble: round-trips any preamble regardless of the bytes that follow', () => {
   fc.assert(
     fc.property(preambles, fc.uint8Array(), (preamble, request) => {
       const encoded = encodePreamble(preamble)
@@ -71,7 +71,7 @@ test('preamble: every preamble is decoded as it was encoded, whatever follows it
   )
 })
 
-test('preamble: a name beyond the limit is never encoded', () => {
+test('preamble: refuses to encode a name that exceeds the length limit', () => {
   const preamble = { tenantId: '', clientAddress: '', kind: 'request' } as const
   const routeKey = asRouteKey('x'.repeat(ROUTE_KEY_BYTES_MAX + 1))
   expect(() => encodePreamble({ ...preamble, routeKey })).toThrow('measured')
@@ -80,7 +80,7 @@ test('preamble: a name beyond the limit is never encoded', () => {
   ).toThrow('measured')
 })
 
-test('preamble: of a very long address the first 255 bytes are sent', () => {
+test('preamble: truncates a long client address to 255 bytes', () => {
   const clientAddress = 'a'.repeat(1_000)
   const encoded = encodePreamble({
     routeKey: asRouteKey('e'),

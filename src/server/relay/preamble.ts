@@ -6,75 +6,88 @@ import type { CallPreamble } from '../rpc/call-handlers.ts'
 import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
 
-/** The start of a relayed stream: the owner routes the request by it without parsing HTTP. */
+/**
+ * The header at the start of a relayed stream. It lets the owner route the request without parsing
+ * HTTP.
+ */
 export interface RelayPreamble {
   readonly routeKey: RouteKey
-  /** '' is the default tenant. */
+  /** The tenant ID, or '' for the default tenant. */
   readonly tenantId: string
-  /** The client that the owner counts unread bytes for; cut off after 255 bytes. */
+  /** The client that the owner charges buffered bytes to. Truncated to 255 bytes. */
   readonly clientAddress: string
   readonly kind: CarriedKind
-  /** The request takes part in a login that belongs to the client's connection. */
+  /** Set if the request uses connection-based authentication, which pins it to one tunnel. */
   readonly pinning?: RelayedPin | undefined
-  /** The request is recorded, and this span caused it. */
+  /** The parent span, if the request is sampled for tracing. */
   readonly trace?: SpanContext | undefined
-  /** The only listener that may have the request (LocalUpstream.listenerId); without it, any. */
+  /**
+   * Restricts the request to one listener (see LocalUpstream.listenerId). If unset, any listener
+   * may get it.
+   */
   readonly listenerId?: string | undefined
-  /** The header that names the client to services with the PROXY protocol. */
+  /** The PROXY protocol header that identifies the client to the service. */
   readonly proxyHeader?: Uint8Array | undefined
-  /** The request is written for a listener with `late-trailers`. */
+  /** Whether the request is encoded for a listener that supports `late-trailers`. */
   readonly hasLateTrailers?: boolean | undefined
-  /** The connection begins with the header of its target. */
+  /** Whether the connection starts with a header that names its target host and port. */
   readonly hasTarget?: boolean | undefined
 }
 
 /**
- * The part of the owner of the endpoint in such a login:
+ * Tells the owner how to pin a request that uses connection-based authentication:
  *
- * - first: the login begins, at any tunnel whose agent keeps logins apart;
- * - pinned: the login was begun; the request goes to the tunnel of the connection's earlier
- *   requests, or is refused;
- * - over: the client's connection has ended; no request follows;
- * - single: nothing may be bound to the client's connection.
+ * - first: authentication starts, on any tunnel whose agent keeps client connections separate.
+ * - pinned: authentication has started. The request must use the same tunnel as the connection's
+ *   earlier requests, or be refused.
+ * - over: the client connection has closed, and no request follows.
+ * - single: no state may be bound to the client connection.
  */
 export type RelayedPin =
   | { readonly step: 'first' | 'pinned' | 'over'; readonly connectionId: string }
   | { readonly step: 'single'; readonly connectionId?: undefined }
 
-/** The version that this node reads, and gossips (cluster/node.ts, RELAY_VERSION_KEY). */
+/**
+ * The preamble version that this node supports and gossips (see RELAY_VERSION_KEY in
+ * cluster/node.ts).
+ */
 export const RELAY_VERSION = 1
 const HEADER_BYTES = 5
 const TEXTS = 3
 const KINDS: readonly CarriedKind[] = ['request', 'connection']
 
-/** Kinds of requests beyond those; only for nodes that announced the feature `connection-id`. */
+/** Kind values for pinned requests. Sent only to nodes that advertise `connection-id`. */
 const PIN_KINDS = { first: 2, pinned: 3, single: 4, over: 5 } as const
 const PIN_STEPS = ['first', 'pinned', 'single', 'over'] as const
 const CONNECTION_ID_BYTES = 16
-/** A call; only for nodes that announced `node-calls`. */
+/** The kind value for an RPC. Sent only to nodes that advertise `node-calls`. */
 const CALL_KIND = 6
-/** A connection with a target; only for nodes that announced `targets`. */
+/** The kind value for a connection with a target. Sent only to nodes that advertise `targets`. */
 const TARGET_KIND = 7
 
-/** Added to the kind of a recorded request; only for nodes that announced `relays-traces`. */
+/** Flag for a traced request. Sent only to nodes that advertise `relays-traces`. */
 const TRACED = 16
 const TRACE_ID_BYTES = 16
 const TRACE_BYTES = TRACE_ID_BYTES + 8
 
-/** Added to the kind of a request for one listener; only for nodes that read `listener-ids`. */
+/**
+ * Flag for a request addressed to one listener. Sent only to nodes that advertise `listener-ids`.
+ */
 const FOR_LISTENER = 32
 const LISTENER_ID_BYTES = 16
 
-/** Added to the kind of a TCP connection; only for nodes that announced `proxy-headers`. */
+/**
+ * Flag for a TCP connection with a PROXY header. Sent only to nodes that advertise `proxy-headers`.
+ */
 const PROXIED = 64
 
-/** Added to the kind of an HTTP/2 request; only for nodes that announced `late-trailers`. */
+/** Flag for an HTTP/2 request. Sent only to nodes that advertise `late-trailers`. */
 const LATE_TRAILERS = 128
 
-/** The longest text: its length is one byte. */
+/** The maximum length of a string field, since its length is encoded in one byte. */
 const TEXT_BYTES_MAX = ROUTE_KEY_BYTES_MAX
 
-/** The largest preamble there is. */
+/** The maximum size of a preamble. */
 export const PREAMBLE_BYTES_MAX =
   HEADER_BYTES +
   TEXTS * TEXT_BYTES_MAX +
@@ -85,22 +98,26 @@ export const PREAMBLE_BYTES_MAX =
   PROXY_HEADER_BYTES_WRITTEN
 
 /**
+ * Encodes a preamble:
+ *
  *      0         1      2      3      4        5
  *     ┌─────────┬──────┬──────┬──────┬────────┬─────────┬────────┬────────┐
  *     │ version │ endp │ ten  │ addr │ kind   │ endpoint│ tenant │ address│
  *     └─────────┴──────┴──────┴──────┴────────┴─────────┴────────┴────────┘
  *                lengths in bytes               UTF-8
  *
- * After that, for the kinds 2, 3 and 5, the 16 bytes of the client connection's id. After that,
- * for a kind with the bit 16, the ids of the trace (16 bytes) and of the span (8) of the request.
- * After that, for a kind with the bit 32, the id of the listener that the request is for (16
- * bytes). Last, for a kind with the bit 64, a PROXY header after its length (1 byte).
+ * Optional fields follow, in this order:
+ *
+ * - for kinds 2, 3 and 5: the client connection ID (16 bytes)
+ * - with flag 16: the trace ID (16 bytes) and the span ID (8 bytes)
+ * - with flag 32: the listener ID (16 bytes)
+ * - with flag 64: a PROXY header, prefixed with its length (1 byte)
  */
 export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const endpoint = Buffer.from(preamble.routeKey)
   const tenant = Buffer.from(preamble.tenantId)
   const longest = Math.max(endpoint.length, tenant.length)
-  assert(longest <= TEXT_BYTES_MAX, 'names that are routed were measured where they came in')
+  assert(longest <= TEXT_BYTES_MAX, 'route key and tenant ID lengths must have been validated on input')
   const address = Buffer.from(preamble.clientAddress).subarray(0, TEXT_BYTES_MAX)
   const texts = [endpoint, tenant, address]
   const { trace, pinning, listenerId, proxyHeader } = preamble
@@ -116,12 +133,15 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   return Buffer.concat([Buffer.from(header), ...texts, Buffer.from(ids, 'hex'), ...last])
 }
 
-/** The name of the call is in the place of the endpoint, the calling node in that of the tenant. */
+/**
+ * Encodes an RPC preamble. The RPC name goes in the endpoint field and the caller's ID in the
+ * tenant field.
+ */
 export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array {
   const texts = [Buffer.from(name), Buffer.from(callerId)]
   assert(
     texts.every(({ length }) => length <= TEXT_BYTES_MAX),
-    'names of calls and nodes are short',
+    'RPC names and node IDs must fit in the preamble',
   )
   const header = [RELAY_VERSION, ...texts.map(({ length }) => length), 0, CALL_KIND]
   return Buffer.concat([Buffer.from(header), ...texts])
@@ -157,7 +177,7 @@ export type PreambleProgress =
   | { readonly kind: 'call'; readonly call: CallPreamble; readonly byteLength: number }
   | { readonly kind: 'violation' }
 
-/** Reads the preamble at the start of `bytes`; the client's request follows it. */
+/** Decodes the preamble at the start of `bytes`. The client's request follows it. */
 export function decodePreamble(bytes: Uint8Array): PreambleProgress {
   const [version, endpoint = 0, tenant = 0, address = 0, written = 0] = bytes
   const isTraced = (written & TRACED) !== 0
@@ -196,10 +216,14 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
 }
 
 /**
- * The first byte of a relayed response: whether an upstream of the owner took the request.
- * `declined`: the upstream cannot reach its service; `sibling`: another upstream there may.
- * `forbidden`: no upstream is to have it; older nodes take this for `refused`. After these three
- * may follow the reason as text, which older nodes do not read.
+ * The first byte of a relayed response, which says whether an upstream on the owner accepted the
+ * request.
+ *
+ * - `declined`: the upstream cannot reach its service.
+ * - `sibling`: like `declined`, but another upstream on that node may be able to.
+ * - `forbidden`: no upstream may have the request. Older nodes treat this as `refused`.
+ *
+ * These three may be followed by a reason string, which older nodes do not read.
  */
 export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3, forbidden: 4 } as const
 export type RelayVerdict = (typeof RelayVerdict)[keyof typeof RelayVerdict]

@@ -37,9 +37,9 @@ const REQUEST = Buffer.from('POST / HTTP/1.1\r\n\r\n')
 interface SessionsOptions {
   readonly to?: HostPort
   readonly registry?: EndpointRegistry
-  /** Gets the nodes that a session was lost to. */
+  /** Collects the IDs of the peers whose session was lost. */
   readonly lost?: string[]
-  /** Gets the addresses that are dialled. */
+  /** Collects the dialed addresses. */
   readonly dialled?: string[]
 }
 
@@ -65,7 +65,7 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
   return sessions
 }
 
-/** The sessions of a node that owns endpoints, and of one that relays to it. */
+/** Creates the sessions of an endpoint owner and of a node that relays to it. */
 async function twoNodes(registry?: EndpointRegistry): Promise<{
   owner: RelaySessions
   relay: RelaySessions
@@ -78,7 +78,7 @@ async function twoNodes(registry?: EndpointRegistry): Promise<{
   return { owner, relay: relaySessions({ to: at }), connected: once(server, 'connection') }
 }
 
-/** Relays a request; resolves with the reason for which it was refused. */
+/** Relays a request and resolves with the reason why it was refused. */
 async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE): Promise<string> {
   return new Promise((resolve) => {
     const reset = ({ code }: { code: string }): void => resolve(code)
@@ -91,7 +91,7 @@ async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE
   })
 }
 
-test('RelaySessions: a request that is on its way when the owner leaves is refused', async () => {
+test('RelaySessions: refuses a request that is in transit when the owner starts draining', async () => {
   const { owner, relay, connected } = await twoNodes()
   relay.upstream(NODE, PREAMBLE, () => {})
   await connected
@@ -100,19 +100,19 @@ test('RelaySessions: a request that is on its way when the owner leaves is refus
   expect(await fate).toBe('refused')
 })
 
-test('RelaySessions: a request that opens a session to a leaving owner is refused', async () => {
+test('RelaySessions: refuses a request on a new session to a draining owner', async () => {
   const { owner, relay } = await twoNodes()
   await owner.drain()
   expect(await sendBack(relay)).toBe('refused')
   await owner.drain()
 })
 
-test('RelaySessions: a request that the owner has no upstream for is refused', async () => {
+test('RelaySessions: refuses a request if the owner has no upstream for it', async () => {
   const { relay } = await twoNodes()
   expect(await sendBack(relay)).toBe('refused')
 })
 
-test('RelaySessions: a node at another address than before is dialled there', async () => {
+test("RelaySessions: dials the new address when a node's address changes", async () => {
   const server = createServer()
   onTestFinished(() => void server.close())
   const to = await listen(server, { host: '127.0.0.1', port: 0 }, 'gossip')
@@ -124,7 +124,7 @@ test('RelaySessions: a node at another address than before is dialled there', as
   expect(dialled).toEqual(['10.0.0.1:1', '10.0.0.2:1'])
 })
 
-/** A stream of a tunnel whose listener never says anything. */
+/** A tunnel stream whose listener never responds. */
 const SILENT_STREAM: Stream = {
   id: 1,
   isClosed: false,
@@ -143,7 +143,7 @@ const SILENT_STREAM: Stream = {
   consumed: () => {},
 }
 
-/** A tunnel of a listener that takes requests. */
+/** A tunnel whose listener accepts requests. */
 function silentTunnel(listenerId: string, opened: () => void): LocalUpstream {
   return {
     canOpen: true,
@@ -159,7 +159,7 @@ function silentTunnel(listenerId: string, opened: () => void): LocalUpstream {
   }
 }
 
-/** A request that was relayed to an owner, whose listener has taken it and not responded. */
+/** A relayed request that the owner's listener has accepted but not answered. */
 async function requestInFlight(): Promise<{
   owner: RelaySessions
   relay: RelaySessions
@@ -167,7 +167,7 @@ async function requestInFlight(): Promise<{
   socket: Socket
   /** Why the request ended. */
   ends: string[]
-  /** The nodes that a session was lost to. */
+  /** The IDs of the peers whose session was lost. */
   lost: string[]
 }> {
   const registry = new EndpointRegistry()
@@ -191,7 +191,7 @@ async function requestInFlight(): Promise<{
   return { owner, relay, stream: stream ?? expect.fail('no stream'), socket, ends, lost }
 }
 
-test('RelaySessions: a request for one listener reaches no other', async () => {
+test('RelaySessions: a request addressed to one listener never reaches another', async () => {
   const registry = new EndpointRegistry()
   const { relay } = await twoNodes(registry)
   const [first, second, gone] = ['1', '2', '3'].map((digit) => digit.repeat(32))
@@ -226,7 +226,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
   await drained
 })
 
-test('RelaySessions: drop ends the requests to a node of 0.3.0 at once', async () => {
+test('RelaySessions: drop immediately fails in-flight requests to a 0.3.0 node', async () => {
   const { relay, ends, lost } = await requestInFlight()
   expect(relay.inFlight('owner')).toBe(1)
   relay.drop('owner')
@@ -235,14 +235,17 @@ test('RelaySessions: drop ends the requests to a node of 0.3.0 at once', async (
   expect(lost).toEqual([])
 })
 
-test('RelaySessions: a session that breaks off is told with its node', async () => {
+test('RelaySessions: reports the node ID when a session breaks', async () => {
   const { socket, ends, lost } = await requestInFlight()
   socket.destroy()
   await eventually(() => expect(ends).toEqual(['session-lost']))
   expect(lost).toEqual(['owner'])
 })
 
-/** A request with the first bytes of its response, on a link that has just stalled. */
+/**
+ * A request that has received the first bytes of its response, on a connection that has just
+ * stalled.
+ */
 async function stalledRelay() {
   const registry = new EndpointRegistry()
   const tunnels: StreamHandler[] = []
@@ -280,14 +283,14 @@ async function stalledRelay() {
   return { owner, relay, link, tunnels, dialled, lost, request, stream, events }
 }
 
-/** As keep-alive does after 6 s. */
+/** Simulates the keep-alive timeout, which takes 6 s. */
 function fallSilent(sessions: Iterable<{ conn }>): void {
   for (const { conn } of sessions) {
     conn.session.fallSilent(new YamuxError('keep-alive-timeout'), performance.now())
   }
 }
 
-test('RelaySessions: a dropped session keeps its streams, and is replaced', async () => {
+test('RelaySessions: a dropped session keeps its streams and is replaced for new requests', async () => {
   const { relay, link, tunnels, dialled, request, stream, events } = await stalledRelay()
   relay.drop('owner')
   expect(events).toEqual(['silent'])
@@ -300,7 +303,7 @@ test('RelaySessions: a dropped session keeps its streams, and is replaced', asyn
   await eventually(() => expect(relay.dialled.size).toBe(1))
 })
 
-test('RelaySessions: a silent owner refuses what arrives after the outage', async () => {
+test('RelaySessions: an owner refuses requests that arrive on a session after an outage', async () => {
   const { owner, relay, link, tunnels, lost, request } = await stalledRelay()
   const late = request()
   fallSilent([...owner.incoming, ...relay.dialled])
@@ -310,7 +313,7 @@ test('RelaySessions: a silent owner refuses what arrives after the outage', asyn
   expect(tunnels.length).toBe(1)
 })
 
-test('RelaySessions: nodes that stop do not wait for a silent session', async () => {
+test('RelaySessions: a stopping node does not wait for an unresponsive session', async () => {
   const { owner, relay, events } = await stalledRelay()
   fallSilent([...owner.incoming, ...relay.dialled])
   relay.leave()

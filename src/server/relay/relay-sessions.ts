@@ -25,17 +25,21 @@ import { RelayedRequest, type RelayParts, type RelayWorkers } from './relayed-re
 
 const SHARED_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
-  // One session carries all endpoints, so one of them could use up a limit of its own for all. The
-  // limits of the tunnels bound its streams, and the node's budget bounds their bytes.
+  // No per-session limits: one session carries all endpoints, so a single endpoint could exhaust
+  // them for the rest. The tunnel limits bound the number of streams, and the node's memory budget
+  // bounds their bytes.
   streamsMax: Number.POSITIVE_INFINITY,
   heldBytesMax: Number.POSITIVE_INFINITY,
-  // Between nodes a silent peer is noticed sooner than by gossip.
+  // Short keep-alives detect an unresponsive peer sooner than gossip does.
   keepAliveIntervalMs: 2_000,
   keepAliveTimeoutMs: 4_000,
   rttIntervalMs: 30_000,
 }
 const DIALER_CONFIG = { ...SHARED_CONFIG, role: 'client', acceptStreams: false } as const
-/** An owner does not know its peer. A node without `reset-codes` reads a code as a plain reset. */
+/**
+ * The accepting side does not know its peer's features. Reset codes are still safe to send, because
+ * a node without `reset-codes` treats them as plain resets.
+ */
 const OWNER_CONFIG = {
   ...SHARED_CONFIG,
   role: 'server',
@@ -44,12 +48,14 @@ const OWNER_CONFIG = {
   peerReadsResetCodes: true,
 } as const
 
-/** Where a relay session leads. */
+/** The remote node of a relay session. */
 export interface RelayPeer {
   readonly id: string
-  /** The peer's gossip port, which carries relay sessions on its TCP side. */
+  /** The address of the peer's gossip port, which carries relay sessions over TCP. */
   readonly gossipAddress: string
-  /** The preambles that it reads. It gets none newer: it would reset the stream. */
+  /**
+   * The highest preamble version that the peer supports. It would reset a stream with a newer one.
+   */
   readonly relayVersion: number
   readonly features: Features<NodeFeature>
 }
@@ -58,52 +64,60 @@ export interface RelaySessionsOptions {
   readonly nodeId: string
   readonly runtime: MuxShared
   readonly logger: Logger
-  /** The upstreams of this node, for requests that others relay here. */
+  /** The local upstreams, which serve the requests relayed to this node. */
   readonly registry: EndpointRegistry
   readonly metrics: Metrics
-  /** Begins to connect to a node's gossip port. What is sent before it is connected waits. */
+  /**
+   * Starts connecting to a peer's gossip port. Writes are buffered until the connection is open.
+   */
   readonly dial: (gossipAddress: string) => Transport
-  /** Shared with the tunnels, which hold responses as well. */
+  /** The memory budget for buffered bytes. Shared with the tunnels, which also buffer responses. */
   readonly budget: HeldBudget
   readonly windowBytesMax: number
-  /** How long a session whose peer does not respond keeps its streams. */
+  /** How long a session keeps its streams open while the peer is unresponsive. */
   readonly outageTimeoutMs: number
-  /** A session or a stream met a limit of this side. */
+  /** Called when a session or stream hits a local limit. */
   readonly limited: (error: YamuxError) => void
-  /** Whether members prove by `cluster.secret` that they belong to the cluster. */
+  /** Whether peers are authenticated with `cluster.secret`. */
   readonly isAuthenticated: boolean
-  /** Undefined while tracing is off. */
+  /** Undefined if tracing is disabled. */
   readonly tracer?: RelayTracer | undefined
-  /** Set in a node with workers. */
+  /** Set if the node runs worker processes. */
   readonly workers?: OtherWorkers | undefined
 }
 
-/** The other processes of a node with workers. Nodes relay to any worker. */
+/** Access to the other processes of a node with workers. A peer may relay to any worker. */
 export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'askWorkers'> {
   readonly choice?: RelayWorkers['choice'] | undefined
 }
 
 /**
- * The persistent sessions that carry requests between nodes: one for each node that this one relays
- * to, opened with the first request, and one from each node that relays to this one. A session that
- * falls silent only finishes its streams, and the next request opens another.
+ * Manages the persistent sessions that carry requests between nodes: one outgoing session per peer
+ * that this node relays to, opened on the first request, and one incoming session per peer that
+ * relays here. An unresponsive session only finishes its existing streams, and the next request
+ * opens a new one.
  */
 export class RelaySessions {
   private readonly options: RelaySessionsOptions
-  /** Responds to the calls of other nodes. */
+  /** Serves RPCs from peers. */
   readonly calls: CallHandlers
   private readonly outgoing = new Map<string, OutgoingSession>()
-  /** Those of `outgoing`, and those that only finish their streams. */
+  /**
+   * All outgoing sessions: those in `outgoing`, plus replaced ones that are still finishing their
+   * streams.
+   */
   private readonly dialled = new Set<OutgoingSession>()
   private readonly incoming = new Set<IncomingSession>()
-  /** TCP connections and upgraded ones that others relay here. */
+  /** The TCP and upgraded connections that peers have relayed here. */
   private readonly connections = new DisappearedClients<ClientConnection>()
-  /** For the requests of other nodes. */
+  /** The dependencies for requests relayed by other nodes. */
   private readonly forNodes: RelayParts
-  /** For those of other workers of this node: they go no further. */
+  /**
+   * The dependencies for requests relayed by other local workers, which are not forwarded again.
+   */
   private readonly forWorkers: RelayParts
   private readonly lostWatchers: ((nodeId: string) => void)[] = []
-  /** 0 once the node stops. */
+  /** Set to 0 once the node is shutting down. */
   private outageTimeoutMs: number
   private isLeaving = false
   private emptied: (() => void) | undefined
@@ -126,32 +140,32 @@ export class RelaySessions {
       choice &&
       metrics.counter(
         'piko_workers_relayed_requests_total',
-        'Requests and connections that one worker of this node handed to another one.',
+        'Requests and connections that one worker of this node forwarded to another.',
       )
     this.forWorkers = { ...shared, received: fromWorkers, workers: undefined }
   }
 
-  /** Requests and connections that other nodes relayed to this one. */
+  /** The number of requests and connections that peers have relayed to this node. */
   get receivedCount(): number {
     return this.forNodes.received?.value ?? 0
   }
 
-  /** Calls `lost` whenever a session to a node breaks off, falls silent or cannot be opened. */
+  /** Calls `watcher` whenever a session to a peer breaks, stops responding or cannot be opened. */
   watchLost(lost: (nodeId: string) => void): void {
     this.lostWatchers.push(lost)
   }
 
-  /** Requests and connections in flight to a node. */
+  /** Returns the number of in-flight requests and connections to a peer. */
   inFlight(nodeId: string): number {
     return this.outgoing.get(nodeId)?.conn.session.streamCount ?? 0
   }
 
-  /** Whether a session leads to the node already. */
+  /** Whether a usable session to the peer already exists. */
   leadsTo(nodeId: string): boolean {
     return this.outgoing.get(nodeId)?.conn.session.canOpen === true
   }
 
-  /** The node as an upstream for one request. */
+  /** Returns an upstream that relays one request to the peer. */
   upstream(
     peer: RelayPeer,
     preamble: RelayPreamble,
@@ -160,7 +174,7 @@ export class RelaySessions {
     return new RelayUpstream(this.sessionTo(peer), preamble, serviceUnreachable)
   }
 
-  /** Begins a call of the node; undefined if the session accepts no more streams. */
+  /** Opens an RPC stream to the peer. Returns undefined if the session accepts no more streams. */
   openCall(peer: RelayPeer, call: CallPreamble, handler: StreamHandler): Stream | undefined {
     const stream = this.openStream(peer, handler)
     stream?.write(encodeCallPreamble(call))
@@ -171,23 +185,27 @@ export class RelaySessions {
     return this.sessionTo(peer).conn.open(handler)
   }
 
-  /** A node opened a session to this one. */
+  /** Accepts a session that a peer has opened. */
   accept(transport: Transport): void {
     this.begin(transport, this.forNodes)
   }
 
-  /** Another worker of this node opened a session: what it relays goes no further. */
+  /** Accepts a session from another local worker. Its requests are not forwarded again. */
   acceptWorker(transport: Transport): void {
     this.begin(transport, this.forWorkers)
   }
 
-  /** A node is gone or out of reach: its session falls silent now, not at a timeout. */
+  /**
+   * Marks the session to a dead or unreachable peer as unresponsive without waiting for a timeout.
+   */
   drop(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
     this.outgoing.get(nodeId)?.conn.session.fallSilent(error, performance.now())
   }
 
-  /** The node stops: neither connections whose client is gone nor silent sessions hold it up. */
+  /**
+   * Prepares for shutdown, so that abandoned connections and unresponsive sessions do not delay it.
+   */
   leave(): void {
     this.connections.start()
     this.outageTimeoutMs = 0
@@ -195,8 +213,9 @@ export class RelaySessions {
   }
 
   /**
-   * Lets the other nodes relay nothing more here; resolves when what they relayed is done. They end
-   * the sessions themselves: only the side that opens the streams knows that none is on its way.
+   * Tells peers to stop relaying here, and resolves once their in-flight requests are done. The
+   * peers close the sessions, because only the side that opens streams knows that no new stream is
+   * in transit.
    */
   async drain(): Promise<void> {
     this.isLeaving = true
@@ -287,13 +306,13 @@ export class RelaySessions {
   }
 }
 
-/** Whether this node gave the session up, or its peer had announced that it would. */
+/** Whether the close was expected: this node closed the session, or the peer had sent a GoAway. */
 function isExpected({ conn }: OutgoingSession, error: YamuxError): boolean {
   return error.code === 'closed' || conn.session.peerGone
 }
 
 interface SessionHandler<Session> {
-  /** A session or a stream met a limit of this side. */
+  /** Called when a session or stream hits a local limit. */
   limited(error: YamuxError): void
   closed(session: Session, error: YamuxError): void
 }
@@ -308,7 +327,7 @@ interface SessionOptions {
   readonly config: SessionConfig
 }
 
-/** A session from a node that relays to this one: that node opens the streams. */
+/** A session from a peer that relays to this node. The peer opens the streams. */
 class IncomingSession implements MuxConnectionHandler {
   readonly conn: MuxConnection
   private readonly handler: SessionHandler<IncomingSession> & { relayed(stream: Stream): void }
@@ -327,10 +346,13 @@ class IncomingSession implements MuxConnectionHandler {
   }
 
   peerGoAway(): void {
-    // The peer opens the streams: it ends the session when it has no more.
+    // Nothing to do: the peer opens the streams, and closes the session when it has none left.
   }
 
-  /** A request that arrives after the outage may have been served elsewhere long ago. */
+  /**
+   * Refuses new streams, since a request that arrives after the outage may already have been
+   * retried elsewhere.
+   */
   silent(): void {
     this.conn.goAway()
   }
@@ -345,7 +367,7 @@ class IncomingSession implements MuxConnectionHandler {
   }
 }
 
-/** A session to a node that this one relays to: this side opens the streams. */
+/** A session to a peer that this node relays to. This side opens the streams. */
 class OutgoingSession implements MuxConnectionHandler {
   readonly nodeId: string
   readonly address: string
@@ -367,7 +389,7 @@ class OutgoingSession implements MuxConnectionHandler {
     stream.reset()
   }
 
-  /** The node leaves: what is in flight to it finishes, and nothing more is relayed to it. */
+  /** The peer is shutting down. In-flight requests finish, and nothing more is relayed to it. */
   peerGoAway(): void {
     this.endWhenIdle()
   }

@@ -4,7 +4,7 @@ import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { StreamHandler } from '../../yamux/session.ts'
 import { shownName } from '../tenants/route-key.ts'
 
-/** Begins the spans of the recorded requests that other nodes relay to this one. */
+/** Starts spans for the traced requests that peers relay to this node. */
 export class RelayTracer {
   private readonly nodeId: string
   private readonly spans: SpanSink
@@ -22,7 +22,7 @@ export class RelayTracer {
   }
 }
 
-/** The time of a relayed request on the node that owns its endpoint. */
+/** The span of a relayed request on the node that owns its endpoint. */
 export class RelaySpan {
   readonly context: SpanContext
   private readonly parentId: string
@@ -39,7 +39,7 @@ export class RelaySpan {
     this.attributes = attributes
   }
 
-  /** Only the first call counts. */
+  /** Ends the span. Later calls are ignored. */
   ended(error?: string): void {
     if (this.isOver) return
     this.isOver = true
@@ -56,7 +56,7 @@ export class RelaySpan {
     })
   }
 
-  /** Wraps the handler of a stream, so that the span ends with the stream. */
+  /** Wraps a stream handler so that the span ends when the stream does. */
   until(handler: StreamHandler): StreamHandler {
     return {
       data: (bytes) => handler.data(bytes),

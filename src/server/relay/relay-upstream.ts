@@ -4,12 +4,16 @@ import type { MuxConnection } from '../../mux/mux-connection.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import { encodePreamble, RelayVerdict, type RelayPreamble } from './preamble.ts'
 
-/** Called when an upstream of the node cannot reach its service; whether the node has others. */
+/**
+ * Called when an upstream on the peer cannot reach its service. `hasSibling` says whether the peer
+ * has other upstreams to try.
+ */
 export type ServiceUnreachable = (hasSibling: boolean) => void
 
 /**
- * A node that owns the endpoint, as an upstream: the request goes to it on the relay session. A
- * TCP connection is open when the node's verdict comes, which waits for the confirmation there.
+ * An upstream that relays the request to a peer that owns the endpoint. A TCP connection counts as
+ * open when the peer's verdict arrives, which the peer sends once its agent has confirmed the
+ * connection.
  */
 export class RelayUpstream implements Upstream {
   readonly nodeId: string
@@ -46,15 +50,15 @@ export class RelayUpstream implements Upstream {
   }
 }
 
-/** The longest reason after a refusal. */
+/** The maximum length of the reason that follows a refusal. */
 const REASON_BYTES_MAX = 255
 
-/** Takes the verdict off the front of a relayed response, then hands over to the handler. */
+/** Strips the verdict byte from a relayed response, then hands the stream to the real handler. */
 class RelayedResponse implements StreamHandler {
   private readonly handler: StreamHandler
   private readonly serviceUnreachable: ServiceUnreachable
   stream: Stream | undefined
-  /** A verdict by which the request was not acted on, and what has come of the reason after it. */
+  /** A refusal verdict, followed by as much of its reason as has arrived. */
   private refusal: Buffer | undefined
 
   constructor(handler: StreamHandler, serviceUnreachable: ServiceUnreachable) {
@@ -95,7 +99,10 @@ class RelayedResponse implements StreamHandler {
     else this.refused(this.refusal)
   }
 
-  /** The request was not acted on: it may be tried elsewhere, whatever its method. */
+  /**
+   * Reports a refusal. The request was not processed, so it can be retried elsewhere regardless of
+   * its method.
+   */
   private refused(refusal: Buffer): void {
     this.stream?.reset()
     const [verdict] = refusal

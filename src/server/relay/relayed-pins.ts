@@ -2,21 +2,27 @@ import { endPin, keepsClientsApart } from '../upstreams/connection-pin.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { RelayedPin } from './preamble.ts'
 
-/** Client connections of other nodes that are remembered for a tunnel. */
+/** The maximum number of remote client connections tracked per tunnel. */
 const PER_TUNNEL_MAX = 4_096
 
-/** The tunnels of this node that the logins of other nodes' client connections went to. */
+/**
+ * Tracks which local tunnel each relayed client connection is pinned to, for connection-based
+ * authentication.
+ */
 export class RelayedPins {
-  /** The ids of client connections, the oldest first. Forgotten with the tunnel. */
+  /**
+   * The pinned client connection IDs per tunnel, oldest first. Entries are collected with the
+   * tunnel.
+   */
   private readonly byTunnel = new WeakMap<LocalUpstream, Set<string>>()
 
-  /** Whether a tunnel may get a request of the login. */
+  /** Returns a predicate for the tunnels that may receive a request with this pinning state. */
   fitFor({ step, connectionId }: RelayedPin): (upstream: LocalUpstream) => boolean {
     if (step === 'first' || step === 'single') return ({ agent }) => keepsClientsApart(agent)
     return (upstream) => this.byTunnel.get(upstream)?.has(connectionId) === true
   }
 
-  /** A request of the login was sent on the tunnel. */
+  /** Pins a client connection to the tunnel that its request was sent on. */
   began(upstream: LocalUpstream, connectionId: string): void {
     const ids = this.byTunnel.get(upstream) ?? new Set()
     this.byTunnel.set(upstream, ids.add(connectionId))
@@ -24,7 +30,7 @@ export class RelayedPins {
     for (const oldest of ids) return void ids.delete(oldest)
   }
 
-  /** The client connection has ended. */
+  /** Releases the pin of a client connection that has closed. */
   ended(upstream: LocalUpstream, connectionId: string): void {
     this.byTunnel.get(upstream)?.delete(connectionId)
     if (upstream.agent.features.has('connection-id')) endPin(upstream, connectionId)

@@ -22,37 +22,37 @@ import {
 import type { RelayTracer } from './relay-span.ts'
 import type { RelayedPins } from './relayed-pins.ts'
 
-/** The parts of the node that take what other nodes relay to it. */
+/** The node components needed to serve relayed requests. */
 export interface RelayParts {
   readonly upstreams: EndpointRegistry
   readonly pins: RelayedPins
-  /** Gets the request while it is a connection: one of TCP, or an upgraded one. */
+  /** Tracks relayed TCP and upgraded connections. */
   readonly connections: DisappearedClients<ClientConnection>
   readonly tracer: RelayTracer | undefined
-  /** Counts requests and connections, not calls. */
+  /** Counts relayed requests and connections, excluding RPCs. */
   readonly received: Counter | undefined
-  /** Undefined: no other process of this node serves, or the request comes from one of them. */
+  /** Undefined if the node has no other workers, or if the request came from one of them. */
   readonly workers: RelayWorkers | undefined
   readonly calls: Pick<CallHandlers, 'accept'>
 }
 
-/** The other workers of this node, which get what this one cannot serve. */
+/** The other local workers, which receive the requests that this worker cannot serve. */
 export interface RelayWorkers {
   readonly choice: {
-    /** The worker that gets a request; undefined: this one keeps it. */
+    /** Returns the worker to forward a request to, or undefined to handle it in this process. */
     workerFor(preamble: RelayPreamble): ClusterNode | undefined
-    /** Whether another worker may reach a service of the endpoint. */
+    /** Whether another worker has a healthy upstream for the endpoint. */
     hasSound(routeKey: RouteKey): boolean
-    /** A worker's upstreams could not reach their service. */
+    /** Records that a worker's upstreams could not reach their service. */
     declined(worker: ClusterNode, routeKey: RouteKey): void
   }
   open(worker: ClusterNode): Stream | undefined
 }
 
 /**
- * A request that another node relays to this one, the owner of its endpoint. It goes to a local
- * upstream or is refused; it never leaves this node again. Only another worker of the node, if it
- * has the upstream, gets the bytes as they came, the preamble included.
+ * Handles a request that a peer has relayed to this node, the owner of its endpoint. The request
+ * goes to a local upstream or is refused, and is never relayed to another node. If another local
+ * worker has the upstream, the bytes are forwarded to it unchanged, including the preamble.
  *
  *     relay ── preamble ──▶ pick ── request bytes ──▶ tunnel
  *     relay ◀─ verdict ◀─ first byte or refusal ◀──── tunnel      then spliced
@@ -61,7 +61,7 @@ export class RelayedRequest implements StreamHandler {
   private readonly relay: Stream
   private readonly parts: RelayParts
   private held = Buffer.alloc(0)
-  /** Set while a request waits for its first bytes. */
+  /** Set while waiting for the first bytes of the request that follows the preamble. */
   private preamble: RelayPreamble | undefined
 
   constructor(relay: Stream, parts: RelayParts) {
@@ -99,14 +99,14 @@ export class RelayedRequest implements StreamHandler {
   }
 
   drain(): void {
-    // Nothing was written yet.
+    // Nothing has been written yet.
   }
 
   reset(): void {
-    // Nothing was begun yet.
+    // There is nothing to clean up yet.
   }
 
-  /** False: no other worker gets the request. */
+  /** Forwards the request to another worker if one should handle it. Returns whether it did. */
   private passOn(preamble: RelayPreamble): boolean {
     const { workers } = this.parts
     const worker = workers?.choice.workerFor(preamble)
@@ -131,9 +131,9 @@ export class RelayedRequest implements StreamHandler {
     return true
   }
 
-  /** Whether another upstream of this node may reach its service. */
+  /** Whether another upstream on this node may be able to reach the service. */
   private hasSibling({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
-    // A login that was begun belongs to one tunnel, and a session to one listener.
+    // A pinned connection is bound to one tunnel, and a sticky session to one listener.
     if (pinning?.step === 'pinned' || listenerId !== undefined) return false
     const { upstreams, workers } = this.parts
     return upstreams.pick(routeKey) !== undefined || workers?.choice.hasSound(routeKey) === true
@@ -182,13 +182,16 @@ export class RelayedRequest implements StreamHandler {
     refuse(this.relay, RelayVerdict.refused)
   }
 
-  /** Waits for the method, and for the whole request line if fields for the agent follow it. */
+  /**
+   * Dispatches the request once its method has arrived, or its whole request line if headers for
+   * the agent must be inserted after it.
+   */
   private handOverWithStart(preamble: RelayPreamble): void {
     const getsFields = preamble.pinning !== undefined || preamble.trace !== undefined
     if (getsFields ? this.held.includes('\r\n') : this.held.length > 0) this.handOver(preamble)
   }
 
-  /** The bytes of the request that are still to be spliced. */
+  /** Inserts any headers for the agent, and returns the request bytes that remain to be spliced. */
   private requestFor(
     upstream: LocalUpstream,
     tunnel: Stream,
@@ -213,6 +216,6 @@ export class RelayedRequest implements StreamHandler {
 
 interface FieldsForAgent {
   readonly pinning: RelayedPin | undefined
-  /** The span that the agent's belong to. */
+  /** The parent span for the agent's spans. */
   readonly cause: SpanContext | undefined
 }

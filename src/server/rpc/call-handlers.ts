@@ -6,42 +6,42 @@ import type { Stream } from '../../yamux/session.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
 import type { CallHandler, CallingNode } from './call.ts'
 
-/** The start of a stream that carries a call, not a request of a client. */
+/** The preamble of a relay stream that carries an RPC instead of a client request. */
 export interface CallPreamble {
   readonly name: string
-  /** The id of the node that calls. */
+  /** The ID of the calling node. */
   readonly callerId: string
 }
 
-/** The result of a call as it travels. */
+/** The wire format of an RPC response. */
 export type CallResponse = { readonly result?: unknown } | { readonly error: string }
 
-/** Calls of other nodes at once, whatever their names. */
+/** The maximum number of concurrent inbound RPCs, across all RPC names. */
 const CALLS_MAX = 256
 
-/** The error for calls that change something while members prove nothing. */
+/** The error for RPCs that need an authenticated peer in a cluster without a secret. */
 export const SECRET_NEEDED =
   'nodes do this for each other only if all of them have the same cluster.secret'
 
 export interface CallHandlersOptions {
   readonly nodeId: string
-  /** Whether members prove that they belong to the cluster, by `cluster.secret`. */
+  /** Whether peers are authenticated with `cluster.secret`. */
   readonly isAuthenticated: boolean
   readonly budget: HeldBudget
   readonly logger: Logger
-  /** Responds in place of this process, which is a worker of the node. */
+  /** Set in a worker process, to forward RPCs instead of handling them locally. */
   readonly forwardCall?: ((call: CallPreamble, body: unknown) => Promise<CallResponse>) | undefined
-  /** The results of the workers of this process. */
+  /** Runs an RPC in each of this process's workers and returns their results. */
   readonly askWorkers?: ((name: string, body: unknown) => Promise<unknown[]>) | undefined
 }
 
 type ReadMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
 
-/** Responds to the calls of other nodes, by their names. */
+/** Dispatches inbound RPCs to their handlers by name. */
 export class CallHandlers {
   private readonly options: CallHandlersOptions
   private readonly handlers = new Map<string, CallHandler>()
-  /** Calls of other nodes that have no response yet. */
+  /** The number of inbound RPCs that have not been answered yet. */
   inFlight = 0
 
   constructor(options: CallHandlersOptions) {
@@ -50,12 +50,15 @@ export class CallHandlers {
 
   handle(...handlers: readonly CallHandler[]): void {
     for (const added of handlers) {
-      assert(!this.handlers.has(added.name), `one handler for ${added.name}`)
+      assert(!this.handlers.has(added.name), `a handler for ${added.name} is already registered`)
       this.handlers.set(added.name, added)
     }
   }
 
-  /** The result of the whole node, or in a worker its part. It needs no secret. */
+  /**
+   * Runs an RPC and returns the merged result for the node or, in a worker, that worker's part.
+   * Does not check `needsSecret`.
+   */
   async run(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
     const { run, merge } = this.handlers.get(name) ?? unknownCall(name)
     const own = await run(body, caller)
@@ -64,7 +67,7 @@ export class CallHandlers {
     return merge([own, ...(await askWorkers(name, body))])
   }
 
-  /** Another node opened a stream for a call; `rest` is what came after the preamble. */
+  /** Handles an RPC stream opened by a peer. `rest` holds the bytes received after the preamble. */
   accept(stream: Stream, call: CallPreamble, rest: Uint8Array): void {
     let isOpen = true
     const close = (): void => {
@@ -80,7 +83,8 @@ export class CallHandlers {
     this.inFlight += 1
     const reader = new CallMessageReader(this.options.budget, (message) => {
       if (message.kind === 'lost') return close()
-      // The caller ends the stream when it stops waiting: a slow handler holds no place after that.
+      // The caller resets the stream when it times out, which frees the slot even if the handler is
+      // still running.
       stream.attach({ data() {}, end() {}, drain() {}, reset: close })
       return void respond(message)
     })
@@ -96,7 +100,7 @@ export class CallHandlers {
     return respond(call, message.value)
   }
 
-  /** Responds to a call of another node. Never rejects. */
+  /** Handles an RPC from a peer and builds the response. Never rejects. */
   readonly respond = async (
     { name, callerId }: CallPreamble,
     body: unknown,

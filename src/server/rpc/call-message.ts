@@ -2,15 +2,15 @@ import type { HeldBudget, Holder, HolderSet } from '../../std/held-budget.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
-/** The longest body and the longest response of a call, as JSON. */
+/** The maximum size of an RPC request or response, serialized as JSON. */
 export const CALL_BYTES_MAX = 4 * 1024 * 1024
 
-/** The content of a stream: a JSON value, or the reason why there is none. */
+/** The result of reading an RPC stream: a JSON value, or the reason why it could not be read. */
 export type CallMessage =
   | { readonly kind: 'value'; readonly value: unknown }
   | { readonly kind: 'invalid' | 'lost' | 'timeout'; readonly reason: string }
 
-/** Reads a stream to its end as one JSON value, and calls `done` exactly once. */
+/** Reads a stream to its end and parses it as one JSON value. Calls `done` exactly once. */
 export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   private readonly budget: HeldBudget
   private readonly done: (message: CallMessage) => void
@@ -22,7 +22,7 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   private chunks: Uint8Array[] = []
   private isOver = false
 
-  /** `budget` counts the bytes that wait for the end of the message. */
+  /** The bytes buffered until the message is complete are charged to `budget`. */
   constructor(budget: HeldBudget, done: (message: CallMessage) => void) {
     this.budget = budget
     this.done = done
@@ -54,10 +54,10 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   }
 
   drain(): void {
-    // The whole message was written at once.
+    // Nothing to resume, because the whole message is written at once.
   }
 
-  /** No caller waits for the end of an outage. */
+  /** Fails the RPC as soon as the session stops responding, instead of waiting out the outage. */
   silent(error: YamuxError): void {
     this.reset(error)
     this.stream?.reset()
@@ -67,7 +67,10 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
     this.finish({ kind: 'lost', reason: error.message })
   }
 
-  /** The time is over. The other end learns that nothing reads the stream any more. */
+  /**
+   * Fails the RPC with a timeout, and resets the stream so that the peer knows it is no longer
+   * read.
+   */
   expire(): void {
     this.finish({ kind: 'timeout', reason: 'no response in time' })
     this.stream?.reset()

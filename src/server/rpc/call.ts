@@ -1,14 +1,16 @@
-/** A question of one node to another, with a JSON value in either direction. */
+/** The definition of an RPC between nodes. The request and the response are each a JSON value. */
 export interface Call<Body, Result> {
-  /** Identifies the call on the wire, in every release. */
+  /** Identifies the RPC on the wire. Must not change between releases. */
   readonly name: string
-  /** Checks the body that another node sent; undefined when it is malformed. */
+  /** Validates a request body from a peer. Returns undefined if it is malformed. */
   readonly parse: (body: unknown) => Body | undefined
-  /** The call changes something or reveals secrets: without `cluster.secret` it is refused. */
+  /**
+   * Set if the RPC changes state or reveals secrets. It is then rejected without `cluster.secret`.
+   */
   readonly needsSecret?: boolean
   /**
-   * How a node with workers responds: its primary process alone, or each process, whose results
-   * this function joins. The result of the primary process is the first.
+   * How a node with workers responds: either from the primary process alone, or from every process,
+   * with this function merging the results. The primary's result comes first.
    */
   readonly merge: 'primary' | ((results: readonly Result[]) => Result)
 }
@@ -17,24 +19,27 @@ export function defineCall<Body, Result>(call: Call<Body, Result>): Call<Body, R
   return call
 }
 
-/** The `parse` of a call without a body. */
+/** The `parse` function for an RPC without a body. */
 export function noBody(): null {
   return null
 }
 
-/** The `parse` of a call whose body is a text. */
+/** The `parse` function for an RPC whose body is a string. */
 export function textBody(body: unknown): string | undefined {
   return typeof body === 'string' ? body : undefined
 }
 
-/** The node that calls. Its id is a claim: the cluster's secret proves only that it is a member. */
+/**
+ * The calling node. Its ID is unverified: the cluster secret proves only that it is a cluster
+ * member.
+ */
 export interface CallingNode {
   readonly nodeId: string
 }
 
-/** The response of this process to a call. */
+/** The handler for an RPC in this process. */
 export interface CallHandler extends Omit<Call<unknown, unknown>, 'parse'> {
-  /** Its error is that of the caller. */
+  /** Runs the handler. Any error that it throws is returned to the caller. */
   readonly run: (body: unknown, caller: CallingNode) => unknown
 }
 
@@ -51,7 +56,7 @@ export function handler<Body, Result>(
 }
 
 export interface Calls {
-  /** Calls a node, this one as well as another. Rejects with a NodeCallError. */
+  /** Calls an RPC on a node, which may be the local node. Rejects with a NodeCallError. */
   call<Body, Result>(
     nodeId: string,
     call: Call<Body, Result>,

@@ -2,19 +2,19 @@ import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { toError } from '../../std/errors.ts'
 import type { Calls, Call } from './call.ts'
 
-/** A node whose part is missing, and why. */
+/** A node that did not return a result, and the reason. */
 export interface MissingNode {
   readonly id: string
   readonly error: string
 }
 
-/** The results of several nodes, and why others gave none. */
+/** The results from the nodes that responded, and the errors of those that did not. */
 export interface Gathered<Result> {
   readonly results: readonly Result[]
   readonly missing: readonly MissingNode[]
 }
 
-/** Makes the same call to several nodes at once. A node that fails leaves its part out. */
+/** Sends the same RPC to several nodes concurrently. Nodes that fail are reported in `missing`. */
 export async function gather<Body, Result>(
   calls: Calls,
   nodeIds: readonly string[],
@@ -35,7 +35,10 @@ export async function gather<Body, Result>(
   return { results, missing }
 }
 
-/** All nodes that can be asked, this one first; with `only`, that one if it is among them. */
+/**
+ * Returns the IDs of all reachable nodes, starting with the local node. If `only` is given, returns
+ * just that ID, provided that it is reachable.
+ */
 export function reachableIds(table: ClusterTable, only?: string): string[] {
   return Array.from(table.nodes())
     .filter(({ id, status }) => status === 'reachable' && (only ?? id) === id)

@@ -20,7 +20,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 
 const BUDGET = { hold: () => true, grow: () => true }
 
-/** A call that takes any body. */
+/** An RPC that accepts any body. */
 const named = (name: string, needsSecret = false) =>
   defineCall<unknown, unknown>({ name, parse: (body) => body, needsSecret, merge: 'primary' })
 
@@ -84,7 +84,7 @@ async function twoMembers(options?: {
   return { caller, callee }
 }
 
-test('NodeCalls: a call brings its body there, and the result back', async () => {
+test('NodeCalls: sends the body to the peer and returns its result', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('echo'), (body, { nodeId }) => ({ body, nodeId }))
   const body = { text: 'ü', list: [1, null] }
@@ -92,7 +92,7 @@ test('NodeCalls: a call brings its body there, and the result back', async () =>
   expect(await caller.calls.call('b', named('echo'), null)).toEqual({ body: null, nodeId: 'a' })
 })
 
-test('NodeCalls: the successor at an address does not respond for the node before it', async () => {
+test('NodeCalls: rejects a response from a different node at the same address', async () => {
   const { caller, callee } = await twoMembers()
   introduce(caller, 'gone', callee.address)
   respond(callee, named('echo'), (body) => body)
@@ -107,7 +107,7 @@ test('NodeCalls: a node can call itself', async () => {
   expect(await member.calls.call('a', named('echo'), 1)).toBe(1)
 })
 
-test('NodeCalls: the error of the handler is that of the call', async () => {
+test("NodeCalls: returns a handler's error to the caller", async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('fail'), () => {
     throw new Error('no such endpoint')
@@ -118,7 +118,7 @@ test('NodeCalls: the error of the handler is that of the call', async () => {
   await expect(caller.calls.call('b', named('other'), null)).rejects.toMatchObject(unknown)
 })
 
-test('NodeCalls: a node that did not announce calls gets none', async () => {
+test('NodeCalls: does not call a node that does not advertise RPC support', async () => {
   const { caller, callee } = await twoMembers()
   introduce(caller, 'old', callee.address, 'ends-in-order')
   await expect(caller.calls.call('old', named('echo'), null)).rejects.toMatchObject({
@@ -130,7 +130,7 @@ test('NodeCalls: a node that did not announce calls gets none', async () => {
   expect(callee.sockets).toEqual([])
 })
 
-test('NodeCalls: a body of 4 MiB passes, and one more byte is refused', async () => {
+test('NodeCalls: accepts a 4 MiB body and rejects one that is a byte larger', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('length'), (body) => (body as string).length)
   respond(callee, named('text'), (length) => 'x'.repeat(length as number))
@@ -162,13 +162,13 @@ async function sendRaw(caller: Member, peer: Member, body: Uint8Array): Promise<
 test.each([
   ['not JSON', Buffer.from('{"a":')],
   ['more than 4194304 bytes', Buffer.alloc(CALL_BYTES_MAX + 1, ' ')],
-])('NodeCalls: a body that is %s gets an error', async (reason, body) => {
+])('NodeCalls: returns an error for a body that is %s', async (reason, body) => {
   const { caller, callee } = await twoMembers()
   const value = { error: `the body of the call is ${reason}`, node: 'b' }
   expect(await sendRaw(caller, callee, body)).toEqual({ kind: 'value', value })
 })
 
-test('NodeCalls: a node that dies during a call is an error at once', async () => {
+test('NodeCalls: fails immediately if the peer dies during the call', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('die'), async () => {
     callee.sockets[0]?.destroy()
@@ -179,7 +179,7 @@ test('NodeCalls: a node that dies during a call is an error at once', async () =
   })
 })
 
-test('NodeCalls: a call without response ends at its timeout on both nodes', async () => {
+test('NodeCalls: an unanswered call times out and is cleaned up on both nodes', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('wait'), async () => new Promise(() => {}))
   await expect(caller.calls.call('b', named('wait'), null, 50)).rejects.toMatchObject({
@@ -189,7 +189,7 @@ test('NodeCalls: a call without response ends at its timeout on both nodes', asy
   await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
 })
 
-test('NodeCalls: without a cluster secret no other node changes anything', async () => {
+test('NodeCalls: rejects state-changing calls from peers without a cluster secret', async () => {
   const { caller, callee } = await twoMembers({ isAuthenticated: false })
   const change = vi.fn()
   respond(callee, named('change', true), change)
@@ -199,7 +199,7 @@ test('NodeCalls: without a cluster secret no other node changes anything', async
   expect(await caller.calls.call('b', named('read'), null)).toBe('content')
 })
 
-test('NodeCalls: all nodes are asked, and each has its own outcome', async () => {
+test('NodeCalls: gather calls all nodes and reports each result or error separately', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('name'), () => 'b')
   const gone = createServer()

@@ -8,16 +8,18 @@ import type { CallPreamble } from './call-handlers.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
 import type { Calls, Call } from './call.ts'
 
-/** How long a call may take, the connection to the node included. */
+/** The default RPC timeout, which includes connecting to the peer. */
 const TIMEOUT_MS = 2_000
 
 /**
- * - unknown-node: no node has the id, or it is out of reach;
- * - unsupported: the node runs a build without calls;
- * - too-large: the body is over the limit, and was not sent;
- * - lost: the node was not reached, or was lost before it responded;
- * - timeout: no response in time;
- * - failed: the node responded with this error.
+ * Why an RPC failed:
+ *
+ * - unknown-node: no node has this ID, or it is unreachable.
+ * - unsupported: the node runs a release without RPC support.
+ * - too-large: the body exceeds the size limit and was not sent.
+ * - lost: the connection could not be opened, or broke before the response arrived.
+ * - timeout: no response arrived in time.
+ * - failed: the node responded with an error.
  */
 export type NodeCallErrorCode =
   | 'unknown-node'
@@ -27,7 +29,6 @@ export type NodeCallErrorCode =
   | 'timeout'
   | 'failed'
 
-/** Why a call has no result. */
 export class NodeCallError extends CodedError<NodeCallErrorCode> {
   override readonly name = 'NodeCallError'
 }
@@ -44,20 +45,21 @@ export interface NodeCallsOptions {
   readonly sessions: {
     openCall(node: ClusterNode, call: CallPreamble, handler: StreamHandler): Stream | undefined
   }
-  /** Responds to the calls of this node to itself. */
+  /** Runs an RPC that the local node addresses to itself. */
   readonly runOwn: (name: string, body: unknown) => Promise<unknown>
   readonly budget: HeldBudget
 }
 
 /**
- * Calls between nodes, on the relay sessions. A call is a stream of its own, with a JSON value in
- * either direction.
+ * The RPC client. Each RPC is a separate stream on a relay session, with one JSON value in each
+ * direction.
  *
- *     caller ── preamble (name, own id), JSON, FIN ──▶ handler
- *     caller ◀────── {"result": …} or {"error": "…"}, FIN ──┘
+ *     caller ── preamble (name, caller ID), JSON, FIN ──▶ handler
+ *     caller ◀───────── {"result": …} or {"error": "…"}, FIN ──┘
  *
- * Since 0.4.0 a response also names its `node`. Gossip lists a crashed node for some seconds, and
- * its successor at the same address must not be heard twice where nodes are counted.
+ * Since 0.4.0 a response also includes the responder's ID in `node`. Gossip still lists a crashed
+ * node for a few seconds, and its replacement at the same address must not be counted twice, for
+ * example towards a quorum.
  */
 export class NodeCalls implements Calls {
   private readonly options: NodeCallsOptions
@@ -111,7 +113,10 @@ export class NodeCalls implements Calls {
 
 const CODES = { invalid: 'failed', lost: 'lost', timeout: 'timeout' } as const
 
-/** The result in a response; throws the error in it, or the reason why there is none. */
+/**
+ * Returns the result from a response. Throws a NodeCallError for an error response or a failed
+ * read.
+ */
 function resultOf(message: CallMessage, nodeId: string): unknown {
   if (message.kind !== 'value') {
     throw new NodeCallError(CODES[message.kind], `node ${nodeId}: ${message.reason}`)

@@ -3,7 +3,7 @@ import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { FEATURES_KEY, LEAVING_KEY } from '../../cluster/node.ts'
 import { NodeOrder } from './node-order.ts'
 
-/** The node `n2` among others, which started one after the other. */
+/** Creates the order as seen by `n2`, among nodes that started one after another. */
 function cluster() {
   const table = new ClusterTable('n2', { random: Math.random, inFlight: () => 0 })
   for (const id of ['n4', 'n3', 'n1']) table.joined(id, `${id}:1`, 0)
@@ -16,14 +16,14 @@ function cluster() {
   return { table, order, ids: () => order.peers() }
 }
 
-test('NodeOrder: the oldest node is the first', () => {
+test('NodeOrder: ranks the oldest node first', () => {
   const { order, ids, table } = cluster()
   expect([order.rank, ids()]).toEqual([1, ['n1', 'n3', 'n4']])
   table.unreachable('n1', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4']])
 })
 
-test('NodeOrder: a node that was told to stop is the last, and older builds have no place', () => {
+test('NodeOrder: ranks a stopping node last and excludes nodes without RPC support', () => {
   const { order, ids, table } = cluster()
   table.upserted('n1', LEAVING_KEY, 'true', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4', 'n1']])

@@ -4,14 +4,14 @@ import type { ClusterNode } from '../../cluster/node.ts'
 export interface NodeOrderSources {
   readonly nodeId: string
   readonly nodes: () => Iterable<ClusterNode>
-  /** When the process of a node started, as all nodes know it; undefined while unknown. */
+  /** Returns a node's gossiped process start time, or undefined if it is not known yet. */
   readonly startOf: (nodeId: string) => number | undefined
 }
 
 /**
- * The live nodes by age. The oldest one reports the changes of the cluster and sends the webhooks:
- * it has heard of everything that a younger one has. When it dies, the next one has heard the same.
- * A node that was told to stop comes last.
+ * Orders the live nodes by age, to pick a coordinator. The oldest node reports cluster changes and
+ * sends webhooks, because it has seen everything that younger nodes have. If it dies, the next
+ * oldest has seen the same events. Nodes that are shutting down come last.
  */
 export class NodeOrder {
   private readonly sources: NodeOrderSources
@@ -20,7 +20,7 @@ export class NodeOrder {
     this.sources = sources
   }
 
-  /** How many nodes come before this one. */
+  /** The local node's position in the order. 0 means that it is the coordinator. */
   get rank(): number {
     const { nodeId, nodes } = this.sources
     const all = [...nodes()]
@@ -29,13 +29,16 @@ export class NodeOrder {
     return this.others(all).filter((node) => this.isBefore(node, self)).length
   }
 
-  /** The ids of the other nodes that share events with this one, the oldest first. */
+  /** Returns the IDs of the peers that exchange events with this node, oldest first. */
   peers(): readonly string[] {
     const others = this.others([...this.sources.nodes()])
     return others.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
-  /** The id of the first node, of this one and those with a feature. */
+  /**
+   * Returns the ID of the first node in the order, among the local node and the peers that have
+   * `feature`.
+   */
   firstWith(feature: NodeFeature): string {
     const { nodeId, nodes } = this.sources
     const all = [...nodes()]
@@ -44,12 +47,12 @@ export class NodeOrder {
     return able.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))[0]?.id ?? nodeId
   }
 
-  /** Tells the processes of one node id apart. */
+  /** Returns a node's start time, which distinguishes successive processes with the same ID. */
   startedMs(nodeId: string): number | undefined {
     return this.sources.startOf(nodeId)
   }
 
-  /** Whether a node that was not reached may come back. */
+  /** Whether a node may still come back: it is known to the cluster and has not left. */
   mayReturn(nodeId: string): boolean {
     return [...this.sources.nodes()].some(({ id, status }) => id === nodeId && status !== 'left')
   }

@@ -10,7 +10,7 @@ interface Item {
 
 const keyOf = ({ rank, name }: Item): SortKey => [rank, name]
 
-test('pageOf: the pages together are the sorted list', () => {
+test('paginate: concatenating all pages yields the sorted list', () => {
   const items = fc.uniqueArray(fc.record({ rank: fc.integer(), name: fc.string() }), {
     selector: ({ rank, name }) => `${rank} ${name}`,
     size: 'medium',
@@ -33,7 +33,7 @@ test('pageOf: the pages together are the sorted list', () => {
   )
 })
 
-test('pageOf: items that come or go between two pages shift no others', () => {
+test('paginate: items added or removed between pages do not shift the others', () => {
   const named = (...names: string[]) => names.map((name) => ({ rank: 0, name }))
   const first = pageOf(named('b', 'd', 'f', 'h'), { keyOf, limit: 2 })
   const cursor = first.next
@@ -41,7 +41,7 @@ test('pageOf: items that come or go between two pages shift no others', () => {
   expect(second.items.map(({ name }) => name)).toEqual(['e', 'f', 'h'])
 })
 
-test('pageOf: a cursor keeps its place among numbered names', () => {
+test('paginate: a cursor keeps its position among names in natural order', () => {
   const pumps = [10, 9, 100, 2].map((number) => ({ rank: 0, name: `pump-${number}` }))
   const first = pageOf(pumps, { keyOf, limit: 2 })
   const second = pageOf(pumps, { keyOf, limit: 2, cursor: first.next })
@@ -50,7 +50,7 @@ test('pageOf: a cursor keeps its place among numbered names', () => {
 })
 
 test.each(['', 'x', 'e30', Buffer.from('[1]').toString('base64url')])(
-  'pageOf: the cursor %j, which is none, begins at the start',
+  'paginate: the invalid cursor %j restarts from the first page',
   (cursor) => {
     const page = pageOf([{ rank: 0, name: 'a' }], { keyOf, limit: 1, cursor })
     expect(page.items).toHaveLength(1)

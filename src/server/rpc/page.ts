@@ -1,28 +1,31 @@
 import { compareNaturally } from '../../std/natural-order.ts'
 import { jsonOf } from '../../std/shape.ts'
 
-/** Part of a sorted list, and where it goes on. */
+/** One page of a sorted list, with the cursor for the next page. */
 export interface Page<Item> {
   readonly items: readonly Item[]
-  /** Undefined at the end of the list. */
+  /** The cursor for the next page. Undefined on the last page. */
   readonly next: string | undefined
 }
 
-/** The place of an item in a list: it comes after all items whose number or text is smaller. */
+/** An item's sort key. Items are ordered by the number, then by the string. */
 export type SortKey = readonly [number: number, text: string]
 
 export interface PageOptions<Item> {
   readonly keyOf: (item: Item) => SortKey
   readonly limit: number
-  /** `next` of the page before. */
+  /** The `next` value from the previous page. */
   readonly cursor?: string | undefined
-  /** The order of the texts; by default `pump-2` precedes `pump-10`. */
+  /**
+   * Compares the string parts of two keys. Defaults to natural order, so `pump-2` precedes
+   * `pump-10`.
+   */
   readonly compareTexts?: (a: string, b: string) => number
 }
 
 /**
- * The next items after the cursor, in order. The cursor is the key of the last item, so that items
- * that come or go between two pages shift no others.
+ * Returns the sorted page of items after the cursor (keyset pagination). The cursor is the key of
+ * the last item, so items added or removed between pages do not shift the others.
  */
 export function pageOf<Item>(
   items: Iterable<Item>,
@@ -31,7 +34,8 @@ export function pageOf<Item>(
   const compare = (a: SortKey, b: SortKey): number =>
     a[0] === b[0] ? compareTexts(a[1], b[1]) : a[0] - b[0]
   const after = cursor === undefined ? undefined : readCursor(cursor)
-  // One more than the limit shows that the list goes on. The rest of a long list is not sorted.
+  // Keep one item more than the limit to detect a next page. The rest of a long list is never
+  // sorted.
   const wanted = limit + 1
   let found: { readonly key: SortKey; readonly item: Item }[] = []
   let end: SortKey | undefined
@@ -56,7 +60,7 @@ function cursorOf(key: SortKey): string {
   return Buffer.from(JSON.stringify(key)).toString('base64url')
 }
 
-/** A cursor that is none begins at the start. */
+/** Decodes a cursor. Returns undefined if it is invalid, which restarts from the first page. */
 function readCursor(cursor: string): SortKey | undefined {
   const key = jsonOf(Buffer.from(cursor, 'base64url').toString())
   if (!Array.isArray(key)) return undefined

@@ -5,7 +5,7 @@ import { PeerFeed } from './peer-feed.ts'
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-/** Nodes that take messages, and how each call of this one ends. */
+/** Fake peers that receive messages, with a configurable outcome for each RPC. */
 class World {
   readonly got: string[] = []
   readonly peers = ['n2', 'n3']
@@ -31,7 +31,7 @@ class World {
   }
 }
 
-test('PeerFeed: what comes up during a call goes with the next one, in order', async () => {
+test('PeerFeed: batches messages sent during an RPC into the next one, in order', async () => {
   const world = new World()
   for (const message of [1, 2, 3]) world.feed.send(message)
   expect(world.feed.isBusy).toBe(true)
@@ -45,13 +45,13 @@ test('PeerFeed: what comes up during a call goes with the next one, in order', a
   expect(world.feed.isBusy).toBe(false)
 })
 
-test('PeerFeed: a node that is out of reach gets its messages when it is back', async () => {
+test('PeerFeed: delivers queued messages when an unreachable peer comes back', async () => {
   const world = new World()
   world.peers.pop()
   world.failure = 'lost'
   world.feed.send(1)
   await world.pass(5_000)
-  // Gossip holds it for unreachable by now.
+  // By now gossip has marked the peer as unreachable.
   world.peers.pop()
   world.feed.send(2)
   world.failure = undefined
@@ -59,7 +59,7 @@ test('PeerFeed: a node that is out of reach gets its messages when it is back', 
   expect(world.got).toEqual(['n2 events [1,2]'])
 })
 
-test('PeerFeed: a node that left gets nothing more, nor does one that refuses', async () => {
+test('PeerFeed: does not retry for a peer that has left or that rejects the messages', async () => {
   const world = new World()
   for (const failure of ['unknown-node', 'failed']) {
     world.failure = failure
@@ -70,7 +70,7 @@ test('PeerFeed: a node that left gets nothing more, nor does one that refuses', 
   }
 })
 
-test('PeerFeed: a node that leaves between two tries is not waited for', async () => {
+test('PeerFeed: stops waiting for a peer that leaves between retries', async () => {
   const world = new World()
   world.failure = 'lost'
   world.feed.send(1)
@@ -80,7 +80,7 @@ test('PeerFeed: a node that leaves between two tries is not waited for', async (
   expect(world.feed.isBusy).toBe(false)
 })
 
-test('PeerFeed: messages of other nodes are handed on one by one', async () => {
+test('PeerFeed: passes received messages to the handler one at a time', async () => {
   const world = new World()
   await world.receive([1, { event: 2 }])
   await expect(world.receive('nonsense')).rejects.toThrow('malformed')

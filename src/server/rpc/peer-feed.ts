@@ -5,34 +5,34 @@ import type { NodeOrder } from './node-order.ts'
 
 interface PeerFeedOptions {
   readonly calls: Calls
-  /** The name of the call that carries the messages. */
+  /** The name of the RPC that carries the messages. */
   readonly name: string
   readonly order: Pick<NodeOrder, 'peers' | 'mayReturn'>
-  /** Handles a message of another node, which may be malformed. */
+  /** Handles a message from a peer. The message has not been validated. */
   readonly received: (message: unknown) => void
   readonly timers?: Timers
 }
 
-/** Messages that wait for one node; the oldest ones are dropped beyond it. */
+/** The maximum queue length per peer. Beyond it, the oldest messages are dropped. */
 const WAITING_MAX = 10_000
 
-/** Messages in one call: far below the limit of its bytes. */
+/** The maximum number of messages per RPC, which keeps it well below the size limit. */
 const BATCH_MAX = 1_000
 
-/** Codes of calls that did not reach the node, or whose response was lost. */
+/** The error codes for RPCs that did not reach the peer or whose response was lost. */
 const LOST: ReadonlySet<string> = new Set(['unknown-node', 'lost', 'timeout'])
 
 const RETRY_MS = 1_000
 const TIMEOUT_MS = 5_000
 
 /**
- * Sends messages to all other nodes, to each in order. A call carries what has come up during the
- * one before:
+ * Broadcasts messages to all peers, in order per peer. Messages sent while an RPC is in flight are
+ * batched into the next one:
  *
  *     send(a) ─▶ call [a]      send(b), send(c) ─▶ … call [a] is done ─▶ call [b, c]
  *
- * A node that is out of reach gets its messages when it is back. A message may arrive twice, when
- * the response to its call was lost.
+ * An unreachable peer receives its messages when it comes back. Delivery is at least once: a
+ * message is resent if the response to its RPC was lost.
  */
 export class PeerFeed<Message> {
   readonly handler: CallHandler
@@ -48,7 +48,7 @@ export class PeerFeed<Message> {
     this.handler = handler(this.call, (messages) => messages.forEach((sent) => received(sent)))
   }
 
-  /** Whether some nodes have not received everything yet, and have not left. */
+  /** Whether any peer that has not left still has undelivered messages. */
   get isBusy(): boolean {
     return [...this.queues.keys()].some((nodeId) => this.options.order.mayReturn(nodeId))
   }
@@ -61,7 +61,7 @@ export class PeerFeed<Message> {
     }
   }
 
-  /** Sends what waits for a node, and what is added meanwhile. */
+  /** Drains a peer's queue, including messages added in the meantime. */
   private async serve(nodeId: string, waiting: Message[]): Promise<void> {
     const { calls, order, timers = SYSTEM_TIMERS } = this.options
     this.queues.set(nodeId, waiting)
@@ -70,7 +70,7 @@ export class PeerFeed<Message> {
       try {
         await calls.call(nodeId, this.call, batch, TIMEOUT_MS)
       } catch (error) {
-        // A node that refused the messages would refuse them again.
+        // Do not retry a batch that the peer rejected, since it would be rejected again.
         if (!LOST.has(errorCode(error) ?? '')) continue
         if (!order.mayReturn(nodeId)) break
         waiting.unshift(...batch)

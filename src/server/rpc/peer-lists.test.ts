@@ -3,8 +3,8 @@ import { FakeCalls } from '../../../test/support/fake-calls.ts'
 import { PeerLists } from './peer-lists.ts'
 
 /**
- * Node `a` and the other nodes of `held`; `peers` has the start of those that `a` sees. `pass`
- * returns the reads of `a` as `id@second`. They change nothing.
+ * Sets up node `a` and the peers in `held`. `peers` maps each peer visible to `a` to its start
+ * time. `pass` returns the reads made by `a` as `id@second`. The reads do not modify any list.
  */
 function worldOf(held: Readonly<Record<string, string[]>>) {
   const calls = new FakeCalls()
@@ -35,7 +35,7 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
   return { calls, peers, pass, own: nodes[0] }
 }
 
-test('PeerLists: a peer is read when it is new, has restarted or is back', async () => {
+test('PeerLists: reads a peer that is new, has restarted or has come back', async () => {
   const { peers, pass, own } = worldOf({ a: [], b: [], c: [] })
   expect(own.isBehind).toBe(true)
   expect(await pass(20)).toEqual(['b@0', 'c@0', 'b@5', 'c@5'])
@@ -46,7 +46,7 @@ test('PeerLists: a peer is read when it is new, has restarted or is back', async
   expect(await pass(10)).toEqual(['c@30', 'c@35'])
 })
 
-test('PeerLists: a read that fails is repeated, but not without end', async () => {
+test('PeerLists: retries a failed read a limited number of times', async () => {
   const { calls, pass } = worldOf({ a: [], b: [], c: [], d: [] })
   for (const id of ['b', 'c', 'd']) calls.cutOff.add(id)
   await pass(2)
@@ -58,7 +58,7 @@ test('PeerLists: a read that fails is repeated, but not without end', async () =
   expect(await pass(100)).toEqual(['c@34'])
 })
 
-test('PeerLists: a peer that differs is read, and again only after a change', async () => {
+test('PeerLists: reads a peer whose digest differs, and again only after a digest changes', async () => {
   const held = { a: ['1', '2'], b: ['2', '1'], c: ['1', '2', '3'] }
   const { pass } = worldOf(held)
   await pass(6)
@@ -69,7 +69,7 @@ test('PeerLists: a peer that differs is read, and again only after a change', as
   expect(await pass(40)).toEqual(['b@90', 'c@100'])
 })
 
-test('PeerLists: an older peer is read, and like a lost one holds up no other', async () => {
+test('PeerLists: reads a peer on an older release, and neither it nor an unreachable peer blocks the others', async () => {
   const { calls, pass } = worldOf({ a: [], older: ['1'], lost: ['1'], d: ['1'] })
   expect(await pass(6)).toContain('older@0')
   calls.cutOff.add('lost')

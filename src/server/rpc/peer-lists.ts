@@ -6,13 +6,16 @@ import type { NodeOrder } from './node-order.ts'
 import { PeerFeed } from './peer-feed.ts'
 import { defineListCall, listHandler, readList } from './peer-pages.ts'
 
-/** A peer is read once more after so long: it sends news only when it knows this node, too. */
+/**
+ * A new peer is read a second time after this delay, because it pushes updates only once it has
+ * discovered this node too.
+ */
 const AGAIN_MS = 5_000
 const READS = 2
 
 const RETRY_MS = 1_000
 
-/** A peer that fails so often cannot respond. It is read when it comes back. */
+/** After this many failed reads a peer is skipped until it reconnects or restarts. */
 const FAILURES_MAX = 30
 
 const COMPARE_MS = 10_000
@@ -23,22 +26,25 @@ export interface PeerListsParts {
   readonly timers: Timers
 }
 
-/** Each `name` is that of a call. What other nodes send may be malformed. */
+/** Each `name` is an RPC name. Data received from peers has not been validated. */
 export interface PeerListsOptions extends PeerListsParts {
   readonly news: { readonly name: string; readonly received: (message: unknown) => void }
-  /** `ids` returns what this node holds, in any order. */
+  /** `ids` returns the IDs of the local items, in any order. */
   readonly digest: { readonly name: string; readonly ids: () => readonly string[] }
-  /** They are read in this order. */
+  /** The lists to replicate, in the order in which they are read. */
   readonly lists: readonly {
     readonly name: string
-    /** Nodes of 0.2.0 do not know the call, and are read without it. */
+    /** Set for lists that 0.2.0 nodes do not serve. The read continues without them. */
     readonly isOptional?: boolean
     readonly items: (key: string) => Iterable<unknown> | undefined
     readonly merge: (items: readonly unknown[], key: string) => void
   }[]
-  /** Each list exists once for each key; by default only once. */
+  /**
+   * Returns the keys, if there is one instance of each list per key. By default there is a single
+   * instance.
+   */
   readonly keys?: () => Iterable<string>
-  /** Runs before a peer is read that is new or back. If it rejects, the read has failed. */
+  /** Runs before reading a new or returning peer. If it rejects, the read counts as failed. */
   readonly met?: ((nodeId: string) => Promise<void>) | undefined
 }
 
@@ -48,18 +54,23 @@ interface Peer {
   failures: number
   dueMs: number
   reading?: Promise<void> | undefined
-  /** Both digests at the last comparison: full lists may stay different at their ends. */
+  /**
+   * The local and remote digests at the last comparison. Lists at their size limit may never match
+   * exactly, so the same pair does not trigger another read.
+   */
   digests?: string
 }
 
 /**
- * Keeps bounded lists alike on all nodes: those of events and of webhooks (README.md).
+ * Replicates bounded lists, such as events and webhook deliveries, across all nodes (see
+ * README.md).
  *
- *     news      goes to each peer at once, in order
- *     read      all lists of a peer that is new, has restarted or is back; again after 5 s
- *     compare   digests with the next peer every 10 s, and read it if they differ
+ *     push      send each update to every peer immediately, in order
+ *     read      fetch all lists from a new, restarted or returning peer, and again after 5 s
+ *     compare   every 10 s, compare digests with the next peer and read it if they differ
  *
- * The comparison finds what a third node has told only some others before it died.
+ * The comparison (anti-entropy) recovers updates that a node delivered to only some peers before it
+ * died.
  */
 export class PeerLists<Message> {
   readonly handlers: readonly CallHandler[]
@@ -81,7 +92,7 @@ export class PeerLists<Message> {
     ]
   }
 
-  /** Whether there is a peer whose first read has not ended. */
+  /** Whether the first read of any peer is still outstanding. */
   get isBehind(): boolean {
     return this.options.order.peers().some((id) => {
       const { readsLeft = READS, failures = 0 } = this.peers.get(id) ?? {}
@@ -89,7 +100,10 @@ export class PeerLists<Message> {
     })
   }
 
-  /** Begins what is due. Resolves when all reads in flight have ended; never rejects. */
+  /**
+   * Starts any reads and comparisons that are due. Resolves once all in-flight reads finish. Never
+   * rejects.
+   */
   async tick(): Promise<void> {
     const { order, timers } = this.options
     const [ids, nowMs] = [order.peers(), timers.nowMs()]
@@ -108,7 +122,7 @@ export class PeerLists<Message> {
       if (peer.readsLeft > 0 && peer.failures < FAILURES_MAX && nowMs >= peer.dueMs) {
         peer.reading ??= this.catchUp(id, peer, nowMs).then(ended)
       }
-      // A peer that fails has its turn again.
+      // Ignore a failed comparison. The peer is compared again on its next turn.
       if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)
       return peer.reading
     })

@@ -1,10 +1,13 @@
 import { shaped } from '../../std/shape.ts'
 import { type Call, defineCall, type CallHandler, handler, type Calls } from './call.ts'
 
-/** Items in one response: far below the limit of its bytes. */
+/** The number of items per response, which keeps it well below the RPC size limit. */
 const PAGE = 2_000
 
-/** Reads the list with the name `of`, from an index on. Null: the node has no such list. */
+/**
+ * An RPC that reads the list named `of`, starting at index `from`. Returns null if there is no such
+ * list.
+ */
 export type ListCall = Call<
   { readonly of: string; readonly from: number },
   readonly unknown[] | null
@@ -14,7 +17,9 @@ export function defineListCall(name: string): ListCall {
   return defineCall({ name, parse: shaped({ of: 'text', from: 'integer' }), merge: 'primary' })
 }
 
-/** Lets other nodes read lists: `list` returns the one with this name, if any. */
+/**
+ * Creates the handler for a ListCall. `list` returns the list with the given name, if it exists.
+ */
 export function listHandler(
   call: ListCall,
   list: (of: string) => Iterable<unknown> | undefined,
@@ -25,7 +30,7 @@ export function listHandler(
   })
 }
 
-/** Reads a list of another node; undefined when the node has none. Rejects like a call. */
+/** Reads a whole list from a peer, or undefined if it has no such list. Rejects if an RPC fails. */
 export async function readList(
   calls: Calls,
   nodeId: string,
@@ -39,18 +44,20 @@ export async function readList(
   return pages.every(Array.isArray) ? pages.flat() : undefined
 }
 
-/** The bodies that ask for one page after the other. */
+/** Describes how to build the request body for each page. */
 interface Paging<Body, Page> {
   readonly first: Body
-  /** Undefined after the last page. */
+  /** Returns the request body for the next page, or undefined after the last page. */
   readonly next: (page: Page, asked: Body) => Body | undefined
   readonly timeoutMs?: number
 }
 
-/** No node has so many: one that names a next page without end is not followed. */
+/**
+ * A safety limit against a peer that keeps returning a next page. No real list has this many pages.
+ */
 const PAGES_MAX = 10_000
 
-/** Reads all pages of something that is too long for one call. Rejects like a call. */
+/** Reads all pages of a result that is too large for one RPC. Rejects if an RPC fails. */
 export async function readPages<Body, Page>(
   calls: Calls,
   nodeId: string,

@@ -12,27 +12,27 @@ import {
   type ValueOf,
 } from '../../admin/api/schema.ts'
 
-const record = table('A record with its version. Pass it on unchanged.', { json: {} })
+const record = table('A record and its version. Treat it as opaque.', { json: {} })
 
-const exported = object('ExportedRecords', 'A page of the shared records.', {
-  records: list('Up to about 1 MiB of them. A page may be empty before the last one.', record),
-  withheld: optional(integer('How many records with private keys were left out: no `seal_key`.')),
+const exported = object('ExportedRecords', 'A page of replicated records.', {
+  records: list('Up to about 1 MiB of records. A page other than the last may be empty.', record),
+  withheld: optional(integer('The number of records omitted because they contain private keys and no `seal_key` was given.')),
   sealed: optional(
     text(
-      'The records with private keys: base64 of a nonce (12 bytes), their JSON list under ' +
-        'AES-256-GCM with `seal_key`, and the tag (16 bytes).',
+      'The records that contain private keys, encrypted. Base64 of a 12-byte nonce, the JSON ' +
+        'array encrypted with AES-256-GCM using `seal_key`, and the 16-byte tag.',
     ),
   ),
-  next: optional(text('The `cursor` of the next page, at any node; missing on the last one.')),
+  next: optional(text('The `cursor` for the next page, valid on any node. Absent on the last page.')),
 })
 
-const imported = object('ImportedRecords', 'What became of the records.', {
-  restored: integer('How many were written.'),
-  unchanged: integer('How many the cluster has already.'),
-  changed_since: integer('How many were left out, because the cluster has a later version.'),
-  deleted_since: integer('How many were left out, because they were deleted later.'),
-  expired: integer('How many were left out, because their time is over.'),
-  unknown_kinds: list('Kinds that this node keeps, but does not enforce.', text('A kind.')),
+const imported = object('ImportedRecords', 'The result of an import.', {
+  restored: integer('The number of records written.'),
+  unchanged: integer('The number of records that the cluster already had.'),
+  changed_since: integer('The number of records skipped because the cluster has a newer version.'),
+  deleted_since: integer('The number of records skipped because they were deleted after the backup.'),
+  expired: integer('The number of records skipped because they have expired.'),
+  unknown_kinds: list('Record kinds that this node stores but does not enforce.', text('A kind.')),
   ...WRITTEN,
 })
 
@@ -49,15 +49,15 @@ const exportRecords = operation({
   method: 'POST',
   path: '/records/export',
   scope: 'write',
-  summary: 'Reads a page of the shared records that are in force, for a backup.',
+  summary: 'Exports a page of the active replicated records, for a backup.',
   description:
-    'The response contains the keys of tenants in plain text. `piko admin export` seals them ' +
-    'with a passphrase.',
-  body: object('ExportRequest', 'Where the page begins.', {
-    cursor: optional(mayBeEmpty(text('`next` of the previous response.', { maxLength: 1_024 }))),
+    'The response contains tenant keys in plaintext. `piko admin export` encrypts them with ' +
+      'a passphrase.',
+  body: object('ExportRequest', 'Selects the page to export.', {
+    cursor: optional(mayBeEmpty(text('The `next` value from the previous response.', { maxLength: 1_024 }))),
     seal_key: optional(
       mayBeEmpty(
-        text('32 random bytes in hexadecimal, which seal the private keys of certificates.', {
+        text('A hex-encoded 32-byte random key, used to encrypt certificate private keys.', {
           pattern: '^[0-9a-f]{64}$',
         }),
       ),
@@ -73,13 +73,13 @@ const importRecords = operation({
   method: 'POST',
   path: '/records/import',
   scope: 'write',
-  summary: 'Restores records of a backup.',
+  summary: 'Restores records from a backup.',
   description:
-    'Of two versions of a record the later one stays, and nothing is deleted. A request can be ' +
-    'repeated. With a malformed record it changes nothing.',
-  body: object('ImportRequest', 'Some records of a backup.', {
-    records: mayBeEmpty(list('As many as fit in a body of 512 KiB.', record)),
-    overwrite: optional(flag('Whether they replace later changes and deletions, too.')),
+    'If a record already exists, the newer version wins. Nothing is deleted, and the request ' +
+      'is idempotent. If any record is malformed, nothing is imported.',
+  body: object('ImportRequest', 'A batch of records from a backup.', {
+    records: mayBeEmpty(list('The records to import. The request body is limited to 512 KiB.', record)),
+    overwrite: optional(flag('Whether to also overwrite records that were changed or deleted after the backup.')),
   }),
   auditFields: ({ records, overwrite = false }) => ({
     records: String(records.length),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { backup } from './backup.ts'
 
-test('backup: a node that has not joined yet neither exports nor imports', async () => {
+test('backup: a node rejects exports and imports until it has joined the cluster', async () => {
   const { parts, operations } = backup.build({ records: { all: () => [], follow: () => {} } }, {})
   const [exportRecords, importRecords] = operations
   expect(await exportRecords.respond({ body: {} })).toMatchObject({ status: 503 })

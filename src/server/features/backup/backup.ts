@@ -13,17 +13,22 @@ import { RecordOrder } from './record-order.ts'
 
 const STARTING = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
-/** How many ids are sorted in, or looked up for a page, before the node serves others again. */
+/** How many IDs to index, or to look up for a page, before yielding to the event loop. */
 const IDS_MAX = 5_000
-/** How long the order of the records is kept after the last page. */
+/** How long the sorted index is cached after the last page was requested. */
 const ORDER_KEPT_MS = 60_000
 
-/** Reads and writes the records of all kinds in parts; the caller keeps and seals the backup. */
+/**
+ * Exports and imports records of all kinds in batches. The client stores and encrypts the backup.
+ */
 class Backup {
   private readonly node: NodeServices
-  /** The admin port opens earlier, when the node may lack records. */
+  /** The admin port opens before the node has joined, when it may still be missing records. */
   private hasJoined = false
-  /** Exists only around an export. Once `filled`, it has the id of every record with a value. */
+  /**
+   * The sorted index, which exists only during an export. Once `filled` resolves, it contains the
+   * ID of every record that has a value.
+   */
   private sorted:
     | { readonly order: RecordOrder; readonly filled: Promise<void>; readonly end: NodeJS.Timeout }
     | undefined
@@ -40,8 +45,8 @@ class Backup {
   }
 
   /**
-   * The cursor is the last id of the previous page. So writes between two pages make no other
-   * record slip, and the next page may be asked of any node.
+   * Returns one page of records. The cursor is the last ID of the previous page, so concurrent
+   * writes never cause other records to be skipped, and any node can serve the next page.
    */
   async exportPage(after = '', sealKey?: string): Promise<ExportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING)
@@ -66,7 +71,8 @@ class Backup {
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING)
     const { records: store } = this.node
-    // All later writes count on from the highest counter: a file must not use the counters up.
+    // Clamp version counters to the current time. Later writes increment the highest counter, so a
+    // backup file must not be able to exhaust the range.
     const records = this.read(sent, Date.now())
     if (records instanceof ApiError) return records
     const { records: taken, skipped, ...written } = await store.restore(records, overwrites)

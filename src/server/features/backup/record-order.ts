@@ -1,18 +1,18 @@
 import type { RecordId } from '../../records/record.ts'
 
-/** A run is split at this length, so that an insertion moves few items. */
+/** A chunk is split when it reaches this length, which keeps insertions cheap. */
 const RUN_MAX = 512
 
 /**
- * The ids of records, in the order of `idOf`. It is the same on every node and in every release,
- * so any node can continue a walk after an id that another one has named.
+ * A sorted set of record IDs, ordered by `formatRecordId`. The order is the same on every node and
+ * in every release, so any node can resume from a cursor that another node returned.
  *
- *     runs   [ a  c  d ] [ f  g ] [ k  m  p ]      each is sorted, and none is empty
+ *     chunks   [ a  c  d ] [ f  g ] [ k  m  p ]      each is sorted and non-empty
  */
 export class RecordOrder {
   private readonly runs: RecordId[][] = []
 
-  /** Does nothing if it has the id. */
+  /** Inserts an ID. Does nothing if it is already present. */
   add(id: RecordId): void {
     const { runs } = this
     const [at, place] = this.placeAfter(id)
@@ -23,7 +23,7 @@ export class RecordOrder {
     if (run.length === RUN_MAX) runs.splice(at + 1, 0, run.splice(RUN_MAX / 2))
   }
 
-  /** Yields the ids whose `idOf` is greater than `cursor`. Nothing may be added meanwhile. */
+  /** Yields the IDs that sort after `cursor`. Do not add IDs while iterating. */
   *after(cursor: string): Generator<RecordId> {
     const [kind = ''] = cursor.split('\n', 1)
     const [first, place] = this.placeAfter({ kind, key: cursor.slice(kind.length + 1) })
@@ -31,14 +31,17 @@ export class RecordOrder {
     for (let at = first + 1; at < this.runs.length; at++) yield* this.runs[at] as RecordId[]
   }
 
-  /** The run in which an id belongs, and the place of its first greater id. */
+  /**
+   * Returns the chunk that an ID belongs in, and the position of the first greater ID in that
+   * chunk.
+   */
   private placeAfter(id: RecordId): readonly [run: number, place: number] {
     const at = Math.max(0, countBefore(this.runs, (run) => isBefore(id, run[0] as RecordId)) - 1)
     return [at, countBefore(this.runs[at] ?? [], (other) => isBefore(id, other))]
   }
 }
 
-/** A binary search: how many items come before the first one that `isPast` holds for. */
+/** Uses binary search to find the index of the first item for which `isPast` is true. */
 function countBefore<Item>(items: readonly Item[], isPast: (item: Item) => boolean): number {
   let low = 0
   for (let high = items.length; low < high;) {

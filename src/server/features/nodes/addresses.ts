@@ -3,17 +3,17 @@ import { operation } from '../../admin/api/operation.ts'
 import { flag, integer, object, optional, text, type ValueOf } from '../../admin/api/schema.ts'
 import { definePrimaryFeature } from '../feature.ts'
 
-const port = object('PortAddress', 'How programs connect to a port.', {
-  url: optional(text('Its URL for users, if `public_url` of the port has one.')),
-  port: integer('The number of the port on the responding node.'),
-  tls: flag('Whether the port speaks TLS.'),
-  needs_token: flag('Whether it asks for a token.'),
+const port = object('PortAddress', 'How to connect to a port.', {
+  url: optional(text("The port's public URL, if its `public_url` is set.")),
+  port: integer('The port number on the responding node.'),
+  tls: flag('Whether the port uses TLS.'),
+  needs_token: flag('Whether the port requires a token.'),
 })
 
-const bothPorts = object('Addresses', 'Where agents and clients connect.', {
+const bothPorts = object('Addresses', 'The addresses that agents and clients connect to.', {
   proxy: port,
   upstream: port,
-  downloads: optional(flag('Whether the node hands out the program at the URL of `upstream`.')),
+  downloads: optional(flag('Whether the node serves Piko downloads at the `upstream` URL.')),
 })
 
 export type PortAddressDocument = ValueOf<typeof port>
@@ -29,7 +29,7 @@ const getAddresses = operation({
   method: 'GET',
   path: '/addresses',
   scope: 'read',
-  summary: 'Where agents and clients connect.',
+  summary: 'Returns the addresses that agents and clients connect to.',
   response: bothPorts,
   respond: ({ addressOf, hasDownloads }: Source) => ({
     proxy: addressOf('proxy'),
@@ -38,7 +38,9 @@ const getAddresses = operation({
   }),
 })
 
-/** Tells where clients and agents connect, for the commands that the dashboard shows. */
+/**
+ * Reports the addresses that clients and agents connect to, for the dashboard's example commands.
+ */
 export const addresses = definePrimaryFeature({
   operations: [getAddresses],
   build: (node, { configuration }) => ({

@@ -14,75 +14,78 @@ import {
 } from '../../admin/api/schema.ts'
 
 const status = word(
-  'Only active nodes get requests. A node that left was stopped; an unreachable one may come back.',
+  'Only `active` nodes receive requests. A node that `left` was shut down; an `unreachable` ' +
+    'node may recover.',
   ['active', 'unreachable', 'left'],
 )
 
-const nodeReport = object('NodeReport', 'What a node reports of itself.', {
-  version: text('The version of Piko that runs there.'),
-  commit: optional(text('The commit that it was built from, where the build knew one.')),
-  node_version: text('The version of Node.js.'),
+const nodeReport = object('NodeReport', "A node's self-reported status.", {
+  version: text('The Piko version that the node runs.'),
+  commit: optional(text('The Git commit of the build, if known.')),
+  node_version: text('The Node.js version.'),
   started_at: time('When the process started.'),
-  draining: flag('The node was told to stop, or an operator drains it: its tunnels move away.'),
-  tunnels: integer('Tunnels to this node that take requests.'),
-  requests_in_flight: integer('Requests and connections of clients of this node.'),
-  streams_in_flight: integer('Requests and connections on the tunnels of this node.'),
+  draining: flag('Whether the node is shutting down or being drained by an operator, so that its tunnels ' +
+    'move to other nodes.'),
+  tunnels: integer('The number of tunnels to this node that accept requests.'),
+  requests_in_flight: integer('The number of in-flight client requests and connections on this node.'),
+  streams_in_flight: integer("The number of in-flight requests and connections on this node's tunnels."),
   relayed_out: optional(
-    integer('Requests and connections that it relayed to other nodes since its start.'),
+    integer('The number of requests and connections relayed to other nodes since startup.'),
   ),
   relayed_in: optional(
-    integer('Requests and connections that other nodes relayed to it since its start.'),
+    integer('The number of requests and connections relayed from other nodes since startup.'),
   ),
   event_loop_busy: number(
-    'Share of the time in which the event loop worked, over the last seconds: 1 is saturated.',
+    'Event loop utilization over the last few seconds, from 0 (idle) to 1 (saturated).',
     { minimum: 0, maximum: 1 },
   ),
-  memory_bytes: integer('Memory of the process (RSS).'),
-  heap_bytes: integer('Used memory of the heap.'),
-  heap_limit_bytes: integer('Size of the heap at which the process exits.'),
-  sees: table('The nodes that it knows, itself included, with their status.', status),
+  memory_bytes: integer('The resident set size (RSS) of the process.'),
+  heap_bytes: integer('The heap memory in use.'),
+  heap_limit_bytes: integer('The heap size limit. The process exits if it is reached.'),
+  sees: table('The status of each node known to this node, including itself.', status),
 })
 
-const node = object('Node', 'A node of the cluster.', {
-  id: text('The id of the node.'),
+const node = object('Node', 'A cluster node.', {
+  id: text('The node ID.'),
   status,
-  proxy_addr: text('Where clients connect; empty until the node has told it.'),
-  admin_addr: text('Where operators connect; empty until the node has told it.'),
-  gossip_addr: text('Where other nodes connect.'),
-  endpoints: integer('Endpoints with a tunnel to this node.'),
-  tunnels: integer('Tunnels to this node, as the responding node knows it.'),
+  proxy_addr: text('The address of the proxy port. Empty until the node has advertised it.'),
+  admin_addr: text('The address of the admin port. Empty until the node has advertised it.'),
+  gossip_addr: text('The address of the gossip port, which other nodes connect to.'),
+  endpoints: integer('The number of endpoints with a tunnel to this node.'),
+  tunnels: integer('The number of tunnels to this node, according to the responding node.'),
   report: optional(nodeReport),
-  error: optional(text('Why the node did not report.')),
+  error: optional(text("Why the node's report could not be fetched.")),
 })
 
-const clusterSummary = object('Cluster', 'The cluster in numbers.', {
-  node_id: text('The node that responded.'),
-  version: text('Its version.'),
-  nodes: object('', 'How many nodes have each status.', {
-    active: integer('Nodes that get requests.'),
+const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', {
+  node_id: text('The ID of the responding node.'),
+  version: text('The Piko version of the responding node.'),
+  nodes: object('', 'The number of nodes in each status.', {
+    active: integer('Nodes that receive requests.'),
     unreachable: integer('Nodes that do not respond.'),
-    left: integer('Nodes that were stopped.'),
+    left: integer('Nodes that were shut down.'),
   }),
   agreeing_nodes: integer(
-    'Active nodes that see the same active nodes as the responding one, itself included. If they ' +
-      'are fewer than `nodes.active`, the cluster is split or a node is just joining or leaving.',
+    'The number of active nodes, including the responding node, that see the same set of ' +
+      'active nodes as it does. If this is less than `nodes.active`, the cluster is ' +
+      'partitioned or a node is joining or leaving.',
   ),
-  endpoints: integer('Endpoints with a tunnel, each counted once.'),
-  tunnels: integer('Tunnels to all active nodes.'),
-  requests_in_flight: integer('Requests and connections of clients, on all nodes that report.'),
-  may_write: optional(flag('Whether the caller may change the cluster. Missing before 0.4.0.')),
+  endpoints: integer('The number of distinct endpoints that have a tunnel.'),
+  tunnels: integer('The total number of tunnels to active nodes.'),
+  requests_in_flight: integer('The total number of in-flight client requests and connections on all nodes that reported.'),
+  may_write: optional(flag('Whether the caller has write access. Absent before 0.4.0.')),
 })
 
 export type NodeReport = ValueOf<typeof nodeReport>
 export type NodeDocument = ValueOf<typeof node>
 export type ClusterDocument = ValueOf<typeof clusterSummary>
 
-/** The cluster as the API shows it. */
+/** Provides the cluster data for the admin API. */
 export interface ClusterSource {
   summary(): Promise<ClusterDocument>
-  /** All known nodes, the responding one first. */
+  /** Returns all known nodes, starting with the local node. */
   nodes(): Promise<readonly NodeDocument[]>
-  /** Undefined for an unknown id; `local` is the responding node. */
+  /** Returns a node, or undefined if the ID is unknown. The ID `local` means the local node. */
   node(id: string): Promise<NodeDocument | undefined>
 }
 
@@ -91,7 +94,7 @@ const getCluster = operation({
   method: 'GET',
   path: '/cluster',
   scope: 'read',
-  summary: 'The cluster in numbers.',
+  summary: 'Returns summary statistics for the cluster.',
   response: clusterSummary,
   respond: async (cluster: ClusterSource, { mayWrite }) => ({
     ...(await cluster.summary()),
@@ -104,11 +107,11 @@ const listNodes = operation({
   method: 'GET',
   path: '/nodes',
   scope: 'read',
-  summary: 'All nodes, with what each reports of itself.',
+  summary: 'Lists all nodes with their self-reported status.',
   description:
-    'A node that does not respond within two seconds has `error` in place of `report`; the rest ' +
-    'of its members is what the responding node knows.',
-  response: object('Nodes', 'The nodes that the responding node knows, itself first.', {
+    'A node that does not respond within two seconds has `error` instead of `report`. Its ' +
+      "other fields come from the responding node's view of the cluster.",
+  response: object('Nodes', 'The nodes known to the responding node, starting with itself.', {
     nodes: list('The nodes.', node),
   }),
   respond: async (cluster: ClusterSource) => ({ nodes: await cluster.nodes() }),
@@ -119,14 +122,14 @@ const getNode = operation({
   method: 'GET',
   path: '/nodes/{id}',
   scope: 'read',
-  summary: 'One node.',
-  params: { id: text('The id of a node, or `local` for the one that responds.') },
+  summary: 'Returns one node.',
+  params: { id: text('A node ID, or `local` for the responding node.') },
   response: node,
   respond: async (cluster: ClusterSource, { params }) =>
     (await cluster.node(params.id)) ?? unknownNode(params.id),
 })
 
-/** The response to a request that names a node that the cluster does not have. */
+/** Returns the 404 error for an unknown node ID. */
 export function unknownNode(id: string): ApiError {
   return new ApiError(
     404,

@@ -18,9 +18,7 @@ import {
 
 const REPORT_CALL = defineCall({ name: 'node-report', parse: noBody, merge: mergeReports })
 
-/**
- * The cluster for the API: the table of this node, together with what each node reports of itself.
- */
+/** Serves the cluster API by combining the local routing table with each node's own report. */
 class ClusterView implements ClusterSource {
   readonly handlers = [handler(REPORT_CALL, () => this.report())]
   private readonly services: NodeServices
@@ -101,7 +99,7 @@ class ClusterView implements ClusterSource {
     }
   }
 
-  /** The nodes that this one knows. */
+  /** Returns the status of every node known to the local node. */
   private sight(): Pick<NodeReport, 'sees'> {
     const { table } = this.services
     const sees = Array.from(table.nodes(), (node) => [node.id, statusWordOf(node)] as const)
@@ -123,7 +121,7 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
     streams_in_flight: total((report) => report.streams_in_flight),
     relayed_out: total((report) => report.relayed_out ?? 0),
     relayed_in: total((report) => report.relayed_in ?? 0),
-    // The busiest process is the first that is saturated.
+    // Report the busiest process, since it saturates first.
     event_loop_busy: Math.max(...reports.map((report) => report.event_loop_busy)),
     memory_bytes: total((report) => report.memory_bytes),
     heap_bytes: total((report) => report.heap_bytes),
@@ -131,7 +129,7 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
   }
 }
 
-/** The nodes that a node sees as active, in an order that can be compared. */
+/** Returns the IDs of the nodes that a node sees as active, as a sorted string for comparison. */
 function activeIds({ sees }: Pick<NodeReport, 'sees'>): string {
   const active = Object.keys(sees).filter((id) => sees[id] === 'active')
   return active.sort().join('\n')
@@ -143,10 +141,10 @@ function sum<Item>(items: Iterable<Item>, valueOf: (item: Item) => number): numb
   return total
 }
 
-/** The load of the event loop is that of the last complete window and of the time since. */
+/** Event loop utilization is measured over the last complete window plus the time since. */
 const LOAD_WINDOW_MS = 5_000
 
-/** The build of the process, its age, its load and its memory. */
+/** Reports the process's build, start time, event loop utilization and memory use. */
 class NodeVitals {
   private previous = performance.eventLoopUtilization()
   private last = this.previous

@@ -8,24 +8,26 @@ import { StateFile } from '../../records/state-file.ts'
 import { definePrimaryFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { MemberWatch } from './member-watch.ts'
 
-const member = object('Member', 'A node that counts for a majority.', {
-  id: text('The id of the node.'),
-  present: flag('Whether it has answered the responding node just now.'),
+const member = object('Member', 'A voting member: a node that counts towards the quorum.', {
+  id: text('The node ID.'),
+  present: flag("Whether the member answered the responding node's poll just now."),
 })
 
-const membersDocument = object('Members', 'Who decides what must happen once.', {
-  decided_by: word('With `state_url` the database decides, and there are no members.', [
+const membersDocument = object('Members', 'The voting members that reach consensus on operations that must happen only once.', {
+  decided_by: word('What arbitrates these operations. With `state_url` it is the database, and there are no ' +
+    'members.', [
     'nodes',
     'database',
   ]),
-  has_majority: flag('Whether the responding node may enroll, approve and clear agents.'),
-  members: list('The one that has counted the longest first. It breaks a tie.', member),
+  has_majority: flag('Whether the responding node has a quorum, which it needs to enroll, approve and clear ' +
+    'agents.'),
+  members: list('The members, longest-serving first. The first member breaks ties.', member),
 })
 
 export type MembersDocument = ValueOf<typeof membersDocument>
 
 interface Source {
-  /** Undefined with a database. */
+  /** Undefined if the cluster uses a database. */
   readonly majority: Majority | undefined
   readonly hasJoined: () => boolean
 }
@@ -35,7 +37,7 @@ const listMembers = operation({
   method: 'GET',
   path: '/members',
   scope: 'read',
-  summary: 'The nodes that count for a majority, and whether the responding node reaches one.',
+  summary: 'Lists the voting members and reports whether the responding node has a quorum.',
   response: membersDocument,
   respond: async ({ majority }: Source): Promise<MembersDocument> => {
     if (majority === undefined) return { decided_by: 'database', has_majority: true, members: [] }
@@ -54,13 +56,14 @@ const forgetMembers = operation({
   method: 'POST',
   path: '/members/forget',
   scope: 'write',
-  summary: 'Stops counting the members that do not answer, because they are gone for good.',
+  summary: 'Removes unresponsive members from the voter set. Use it when they are permanently gone.',
   description:
-    'It works in a minority too. If the others still run somewhere, both sides then enroll ' +
-    'agents, and may give a name away twice. A forgotten node counts again when it returns.',
-  response: object('ForgottenMembers', 'The nodes that answer decide from now on.', {
-    forgotten: list('The nodes that no longer count.', text('The id of a node.')),
-    members: list('The nodes that count now.', text('The id of a node.')),
+    'This also works without a quorum. If the removed nodes are still running elsewhere, ' +
+      'both sides can then enroll agents and may assign the same name twice. A removed node ' +
+      'becomes a member again when it returns.',
+  response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
+    forgotten: list('The members that were removed.', text('A node ID.')),
+    members: list('The current members.', text('A node ID.')),
   }),
   respond: async ({ majority, hasJoined }: Source) => {
     if (majority === undefined) return new ApiError(409, 'the database decides; no node counts')

@@ -14,16 +14,21 @@ import {
 import type { VoterFile } from '../../records/voter.ts'
 
 const TICK_MS = 250
-/** How often a node polls while something is amiss. A calm cluster is not polled. */
+/**
+ * The poll interval while the voter set is unhealthy or changing. A stable cluster is not polled.
+ */
 const RETRY_MS = 2_000
-/** How long a minority lasts before it is a problem: nodes that start together differ by less. */
+/**
+ * How long quorum must be lost before a problem is raised. This exceeds the startup spread of nodes
+ * that are started together.
+ */
 const PROBLEM_AFTER_MS = 20_000
-/** How long a stopping node tries to get off the list, and how often. */
+/** The timeout and the number of attempts for a stopping node to leave the voter set. */
 const LEAVE_MS = 5_000
 const LEAVE_TRIES = 3
 const REVIEW_TIMEOUT_MS = 10_000
 
-/** Asks a node to bring the members up to date (`Majority.review`). */
+/** Asks a node to reconcile the voter set (see `Consensus.reconcile`). */
 const REVIEW = defineCall<null, void>({
   name: 'majority.review',
   parse: noBody,
@@ -36,7 +41,7 @@ interface MemberWatchOptions {
   readonly majority: Majority
   readonly calls: Calls
   readonly order: NodeOrder
-  /** Undefined without a `state_dir`. */
+  /** Undefined if there is no `state_dir`. */
   readonly file: VoterFile | undefined
   /** See `Vote.isInDoubt`. */
   readonly isInDoubt: () => boolean
@@ -45,16 +50,17 @@ interface MemberWatchOptions {
 }
 
 /**
- * Keeps the members in step with the cluster, and knows whether this node is in a minority. Every
- * node polls when it starts, when it stops, and when the reachable nodes change. If it finds that
- * the members should change, it asks the oldest node to do that, so that nodes do not compete.
+ * Keeps the voter set in sync with cluster membership and tracks whether this node has a quorum.
+ * Every node polls when it starts, when it stops and when the set of reachable nodes changes. If
+ * the voter set needs to change, the node asks the oldest node to change it, which avoids competing
+ * proposals.
  */
 export class MemberWatch {
   readonly handlers = [handler(REVIEW, async () => this.options.majority.review())]
   private readonly options: MemberWatchOptions
   private cancelTimer: (() => void) | undefined
   private isChecking = false
-  /** The voters at the last check, and its time. */
+  /** The reachable voters at the last check, and when it ran. */
   private checked = { voters: '', atMs: 0 }
   private minoritySinceMs: number | undefined
 
@@ -72,13 +78,16 @@ export class MemberWatch {
     if (file !== undefined) await majority.voter.load(file)
   }
 
-  /** Resolves when this node counts, or has found that it cannot yet. */
+  /**
+   * Starts monitoring. Resolves once this node is a voter, or has found that it cannot become one
+   * yet.
+   */
   async restore(): Promise<void> {
     this.cancelTimer = this.options.timers.every(TICK_MS, () => this.tick())
     await this.check()
   }
 
-  /** Resolves when this node no longer counts, or has given up on that. */
+  /** Leaves the voter set. Resolves once this node has been removed or has given up. */
   async leave(): Promise<void> {
     const { majority, timers } = this.options
     majority.isStopping = true
@@ -91,17 +100,20 @@ export class MemberWatch {
     this.cancelTimer?.()
   }
 
-  /** A node without a `state_dir` enrolls nobody anyway, and one of an older release may decide. */
+  /**
+   * Reports lost quorum, except on a node without a `state_dir` (which cannot enroll agents anyway)
+   * or while an older release might be the coordinator.
+   */
   faults(): readonly Fault[] {
     const { majority, timers, file } = this.options
     const { polled } = majority
     const lastedMs = timers.nowMs() - (this.minoritySinceMs ?? Number.POSITIVE_INFINITY)
     if (polled?.hasMajority !== false || lastedMs < PROBLEM_AFTER_MS) return []
     if (file === undefined || majority.isStopping || !majority.others().every(votes)) return []
-    const text = `${whyMinority(polled)}, so it enrolls, approves and clears no agent`
+    const text = `${whyMinority(polled)}, so it cannot enroll, approve or clear agents`
     const remedy =
-      'bring back the absent nodes or the network to them; if they are gone for good, run ' +
-      '"piko admin forget-members"'
+      'restore the absent nodes or the network path to them; if they are permanently gone, ' +
+        'run "piko admin forget-members"'
     return [{ code: 'minority', text, remedy }]
   }
 
@@ -120,7 +132,10 @@ export class MemberWatch {
     if (!this.isChecking && (isDue || voters.join() !== this.checked.voters)) void this.check()
   }
 
-  /** A poll that lacks answers is repeated too: the end of the grace period cuts open calls. */
+  /**
+   * Also retries a poll with missing responses, because the end of the shutdown grace period aborts
+   * in-flight RPCs.
+   */
   private async resign(): Promise<void> {
     for (let tries = 0; tries < LEAVE_TRIES; tries++) {
       const poll = await this.check()
@@ -129,7 +144,7 @@ export class MemberWatch {
     }
   }
 
-  /** Polls, and has the members reviewed if they need it. Never rejects. */
+  /** Polls the voters and has the voter set reconciled if needed. Never rejects. */
   private async check(): Promise<Poll> {
     const { nodeId, majority, calls, order, timers, logger } = this.options
     const voters = majority.voters().join()

@@ -6,15 +6,16 @@ import { unknownNode } from './cluster-operations.ts'
 import { operation, type ApiError } from '../../admin/api/operation.ts'
 import { flag, integer, object, text, type ValueOf } from '../../admin/api/schema.ts'
 
-const drain = object('Drain', 'Whether a node is taken out of traffic.', {
-  id: text('The node.'),
-  draining: flag('It is not ready, takes no new tunnels, and its tunnels move to other nodes.'),
-  tunnels: integer('Tunnels that are still connected to it.'),
+const drain = object('Drain', 'The drain status of a node.', {
+  id: text('The node ID.'),
+  draining: flag('Whether the node is draining: it reports not ready, accepts no new tunnels, and moves ' +
+    'its tunnels to other nodes.'),
+  tunnels: integer('The number of tunnels still connected to the node.'),
 })
 
-const rebalance = object('Rebalance', 'Tunnels move to nodes with fewer of them.', {
-  id: text('The node.'),
-  moving: integer('Tunnels that were asked to move: those above the average.'),
+const rebalance = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
+  id: text('The node ID.'),
+  moving: integer('The number of tunnels asked to reconnect, which is the excess over the cluster average.'),
 })
 
 export type DrainDocument = ValueOf<typeof drain>
@@ -25,17 +26,18 @@ const DRAIN_CALL = defineCall<null, DrainDocument>({ name: 'drain-node', ...ACTI
 const UNDO_CALL = defineCall<null, DrainDocument>({ name: 'undo-drain', ...ACTION })
 const REBALANCE_CALL = defineCall<null, RebalanceDocument>({ name: 'rebalance-node', ...ACTION })
 
-/** Sheds all that is above the average. */
+/** A rebalance configuration that sheds the entire excess over the average at once. */
 const TO_THE_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 
 /**
- * Takes the node out of traffic while it runs, and back. Clients are served all the time:
+ * Drains, undrains and rebalances a running node. Clients are served throughout:
  *
- *     serving ──drain──▶ draining   not ready, no new tunnels, those that are here move away
+ *     serving ──drain──▶ draining   not ready, no new tunnels, existing tunnels move away
  *        ▲                  │
  *        └──────undo────────┘
  *
- * Not while the node stops: load balancers would send it requests that it cannot finish.
+ * These actions are rejected during shutdown, because load balancers could otherwise send the node
+ * requests that it cannot finish.
  */
 class NodeActions {
   readonly handlers = [
@@ -45,7 +47,7 @@ class NodeActions {
   ]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
-  /** Set while the node is drained. */
+  /** Set while the node is draining. */
   private undoDrain: (() => void) | undefined
   private isStopping = false
 
@@ -54,7 +56,7 @@ class NodeActions {
     this.primary = primary
   }
 
-  /** Hands what an operator asks of a node to that node. */
+  /** Forwards an admin action to the target node over RPC. */
   async ask<Result>(id: string, call: Call<null, Result>): Promise<Result | ApiError> {
     const { table, calls } = this.node
     const node = id === 'local' ? table.localNode : table.node(id)
@@ -103,18 +105,18 @@ class NodeActions {
   }
 }
 
-const params = { id: text('The id of a node, or `local` for the one that responds.') }
+const params = { id: text('A node ID, or `local` for the responding node.') }
 
 const drainNode = operation({
   id: 'drainNode',
   method: 'POST',
   path: '/nodes/{id}/drain',
   scope: 'write',
-  summary: 'Takes a node out of traffic, before maintenance.',
+  summary: 'Drains a node before maintenance.',
   description:
-    'The node goes on serving clients. It reports that it is not ready, so that load balancers ' +
-    'choose other nodes, and its tunnels move to other nodes. No request fails. It lasts until ' +
-    'it is undone or the node restarts.',
+    'The node keeps serving clients but reports that it is not ready, so load balancers ' +
+      'choose other nodes, and its tunnels move to other nodes. No requests fail. The drain ' +
+      'lasts until it is undone or the node restarts.',
   params,
   response: drain,
   respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, DRAIN_CALL),
@@ -125,7 +127,7 @@ const undoDrain = operation({
   method: 'DELETE',
   path: '/nodes/{id}/drain',
   scope: 'write',
-  summary: 'Takes a drained node back into traffic.',
+  summary: 'Returns a drained node to service.',
   params,
   response: drain,
   respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, UNDO_CALL),
@@ -136,7 +138,7 @@ const rebalanceNode = operation({
   method: 'POST',
   path: '/nodes/{id}/rebalance',
   scope: 'write',
-  summary: 'Asks the tunnels that a node has above the average to move to other nodes.',
+  summary: "Moves a node's tunnels in excess of the cluster average to other nodes.",
   params,
   response: rebalance,
   respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, REBALANCE_CALL),

@@ -11,18 +11,18 @@ import {
 } from '../../admin/api/schema.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 
-const setting = object('Setting', 'A setting with the value in force.', {
-  name: text('Its name in the file: `proxy.timeout`.'),
-  value: { json: { description: 'Its value as in the file; secrets are `***`.' } },
+const setting = object('Setting', 'A setting and its effective value.', {
+  name: text("The setting's name in the configuration file, such as `proxy.timeout`."),
+  value: { json: { description: 'The value in configuration file syntax. Secrets are redacted as `***`.' } },
   source: word('Where the value comes from.', ['flag', 'file', 'default']),
-  reloads: flag('Whether a change of the file takes effect at once.'),
-  needs_restart: flag('The file has another value, which takes effect after a restart.'),
+  reloads: flag('Whether a change to this setting in the file is applied without a restart.'),
+  needs_restart: flag('Whether the file has a different value that takes effect only after a restart.'),
 })
 
-const config = object('Config', 'The configuration of the node that responds.', {
-  node_id: text('The node.'),
-  settings: list('All settings, in the order of the reference.', setting),
-  loaded_at: time('When the configuration in force was read.'),
+const config = object('Config', 'The configuration of the responding node.', {
+  node_id: text('The node ID.'),
+  settings: list('All settings, in the order of the configuration reference.', setting),
+  loaded_at: time('When the effective configuration was loaded.'),
 })
 
 export type SettingDocument = ValueOf<typeof setting>
@@ -35,7 +35,7 @@ const getConfig = operation({
   method: 'GET',
   path: '/config',
   scope: 'local',
-  summary: 'The configuration of the responding node, with the source of each value.',
+  summary: "Returns the responding node's configuration, with the source of each value.",
   response: config,
   respond: ({ nodeId, configuration }: Source) => ({
     node_id: nodeId,
@@ -46,7 +46,7 @@ const getConfig = operation({
   }),
 })
 
-/** Shows the settings in force. */
+/** Exposes the effective configuration through the admin API. */
 export const shownConfig = definePrimaryFeature({
   operations: [getConfig],
   build: ({ nodeId }, { configuration }) => ({ nodeId, configuration }),
