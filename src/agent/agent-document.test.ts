@@ -13,7 +13,7 @@ function agentOf(nodes: Record<string, number>, times: readonly string[]): Agent
   return { version: '1', listeners: [listener], requests }
 }
 
-test('mergedAgents: one listener with the nodes of all, and the newest requests first', () => {
+test("mergeAgentDocuments: merges a listener's nodes across processes and sorts requests newest first", () => {
   const merged = mergedAgents([
     agentOf({}, ['2026-01-01T00:00:03Z', '2026-01-01T00:00:01Z']),
     agentOf({ n1: 5, n2: 7 }, ['2026-01-01T00:00:02Z']),
@@ -31,7 +31,7 @@ test('mergedAgents: one listener with the nodes of all, and the newest requests 
   expect(merged.requests.map(({ time }) => time.slice(18, 19))).toEqual(['3', '2', '1'])
 })
 
-test('mergedAgents: no more requests than one process remembers', () => {
+test('mergeAgentDocuments: caps the merged requests at the history size of one process', () => {
   const times = Array.from({ length: 80 }, () => '2026-01-01T00:00:00Z')
   expect(mergedAgents([agentOf({}, times), agentOf({}, times)]).requests).toHaveLength(100)
 })

@@ -1,20 +1,20 @@
 import { REQUESTS_MAX } from './request-history.ts'
 
-/** A listener as the page shows it. */
+/** A listener as shown on the status page. */
 export interface ListenerDocument {
   readonly endpoint_id: string
-  /** The address of the service. */
+  /** The service's address. */
   readonly service: string
-  /** The nodes that its tunnels lead to. */
+  /** The nodes that the listener has tunnels to. */
   readonly nodes: readonly { readonly id: string; readonly rtt_ms: number }[]
   readonly connected: boolean
-  /** Whether the service can be reached; missing before the first request. */
+  /** Whether the service is reachable. Omitted until the first request. */
   readonly service_up?: boolean
-  /** The URL or the command with which clients reach the endpoint. */
+  /** The URL or command that clients use to reach the endpoint. */
   readonly access: string
 }
 
-/** A request as the page shows it; values that carry credentials are left out. */
+/** A request as shown on the status page. Values that contain credentials are omitted. */
 export interface PastRequestDocument {
   readonly id: number
   readonly endpoint_id: string
@@ -25,9 +25,9 @@ export interface PastRequestDocument {
   readonly duration_ms: number
   readonly response_bytes: number
   readonly reason?: string
-  /** The id of the request that this one repeats. */
+  /** If this request is a replay, the ID of the original request. */
   readonly repeats?: number
-  /** Why it cannot be repeated. */
+  /** Why the request cannot be replayed. Omitted if it can. */
   readonly obstacle?: string
   readonly request_headers: Readonly<Record<string, readonly string[]>>
   readonly response_headers: Readonly<Record<string, readonly string[]>>
@@ -36,22 +36,22 @@ export interface PastRequestDocument {
 export interface AgentDocument {
   readonly version: string
   readonly listeners: readonly ListenerDocument[]
-  /** The newest first. */
+  /** Recent requests, newest first. */
   readonly requests: readonly PastRequestDocument[]
 }
 
-/** The outcome of a request to repeat another one. */
+/** The result of replaying a recorded request. */
 export type RepeatOutcome =
   | { readonly request: PastRequestDocument }
   | { readonly status: 404 | 409; readonly error: string }
 
-/** The other processes of an agent with several. */
+/** The worker processes of a multi-process agent, as seen from the primary process. */
 export interface OtherAgents {
   documents(): Promise<readonly AgentDocument[]>
   repeat(requestId: number): Promise<RepeatOutcome>
 }
 
-/** The documents of an agent's processes as one; that of the first process comes first. */
+/** Merges the status documents of an agent's processes. The primary's document must come first. */
 export function mergedAgents(agents: readonly [AgentDocument, ...AgentDocument[]]): AgentDocument {
   const [first, ...others] = agents
   if (others.length === 0) return first

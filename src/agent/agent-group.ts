@@ -14,35 +14,36 @@ import { processOf } from './request-history.ts'
 import type { AgentConfig } from './settings.ts'
 
 export interface AgentGroupOptions {
-  /** All processes, this one included. */
+  /** Total number of processes, including this one. */
   readonly count: number
   readonly program: WorkerProgram
   readonly logger: Logger
 }
 
-/** It calls nothing in this process. */
+/** A worker process. Workers make no calls to the primary, hence the empty second type. */
 type Process = WorkerProcess<AgentWorkerMethods, object>
 
-/** How much longer than the grace period a process may take to end. */
+/** How long a worker may take to exit after the grace period. */
 const END_MS = 5_000
 
 /**
- * `piko agent` with `workers`: each process is an agent with tunnels of its own, among which the
- * nodes spread the requests. This one is the first, and has the port of the metrics for all.
+ * `piko agent` with `workers`. Each process is an agent with its own tunnels, and the nodes balance
+ * requests across them. This class runs in the primary process, which serves the metrics port on
+ * behalf of all processes.
  *
  *     node ══ tunnels ══▶ this process ──▶ services
  *       ╚════ tunnels ══▶ worker 1     ──▶ services
  *                           ▲
- *                           └── settings, metrics, the page, the end: IPC
+ *                           └── IPC: settings, metrics, status page, shutdown
  */
 export class AgentGroup implements Reloadable<AgentConfig> {
-  /** Resolves when the agent cannot go on. */
+  /** Resolves when the agent hits a fatal error. */
   readonly failed: Promise<Error>
   private config: AgentConfig
   private readonly options: AgentGroupOptions
   private readonly logger: Logger
   private readonly first: Agent
-  /** By their number, from 1. */
+  /** Worker processes by index, starting at 1. */
   private readonly workers = new Map<number, Process>()
   private readonly supervisor: WorkerSupervisor
   private readonly merged: MergedMetrics
@@ -71,13 +72,13 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return this.first.isReady
   }
 
-  /** Connects the listeners. Rejects with a ListenError when the metrics port is taken. */
+  /** Connects the listeners. Rejects with a ListenError if the metrics port is in use. */
   async start(): Promise<void> {
     await this.first.start()
     for (let index = 1; index < this.options.count; index++) this.launch(index)
   }
 
-  /** A summary for a terminal: every process has the same listeners. */
+  /** Returns the primary's startup summary, since every process has the same listeners. */
   async summary(): Promise<string> {
     return this.first.summary()
   }
@@ -88,7 +89,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     for (const { channel } of this.workers.values()) channel.tell('reload', this.settings())
   }
 
-  /** Finishes the requests in flight on all processes, then stops. */
+  /** Shuts down all processes gracefully, letting in-flight requests finish. */
   async shutdown(): Promise<void> {
     this.isLeaving = true
     const workers = [...this.workers.values()]
@@ -98,7 +99,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     await Promise.all([this.first.shutdown(), ...ended])
   }
 
-  /** Starts a process, and starts it again whenever it dies. */
+  /** Starts a worker process, and restarts it whenever it dies. */
   private launch(index: number): void {
     const { program, logger } = this.options
     const worker: Process = new WorkerProcess(program, {}, (lines) => logger.writeLines(lines))
@@ -143,7 +144,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return worker?.channel.ask('repeat', requestId).catch(() => gone) ?? gone
   }
 
-  /** The results of all workers that can respond, by their number. */
+  /** Calls every worker and returns the results by worker index, skipping workers that fail. */
   private async ask<Result>(
     call: (worker: Process) => Promise<Result>,
   ): Promise<Map<string, Result>> {
@@ -153,7 +154,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
         try {
           results.set(String(index), await call(worker))
         } catch {
-          // It begins, has died or is frozen.
+          // The worker is still starting, has died or is unresponsive.
         }
       }),
     )

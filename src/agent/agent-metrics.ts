@@ -3,7 +3,7 @@ import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import type { MeasuredListener } from './listener-set.ts'
 
-/** The metrics of an agent's tunnels and services; `listeners` is read at scrape time. */
+/** Metrics for an agent's tunnels and services. `listeners` is called at scrape time. */
 export class AgentMetrics {
   private readonly listeners: () => readonly MeasuredListener[]
   private readonly reconnects: Family<Counter>
@@ -12,11 +12,11 @@ export class AgentMetrics {
     this.listeners = listeners
     metrics.gauge(
       'piko_agent_listeners_on_one_node',
-      'Listeners whose tunnels all lead to one node although there are others.',
+      'Listeners whose tunnels all go to the same node even though other nodes exist.',
       () => listeners().filter(({ listener }) => listener.tunnels.isOnOneNode).length,
       'max',
     )
-    metrics.gauge('piko_agent_connected_tunnels', 'Tunnels that are connected to a node.', () =>
+    metrics.gauge('piko_agent_connected_tunnels', 'Number of tunnels connected to a node.', () =>
       this.byEndpoint(
         ({ tunnels }) => tunnels.connectedCount,
         (a, b) => a + b,
@@ -24,29 +24,29 @@ export class AgentMetrics {
     )
     this.reconnects = metrics.counterFamily(
       'piko_agent_reconnects_total',
-      'Tunnels that were lost and connected again.',
+      'Number of times a tunnel reconnected after a disconnect.',
       ['endpoint'],
     )
     metrics.gauge(
       'piko_agent_service_up',
-      'Whether the service could be reached the last time: 1, else 0.',
+      'Whether the last attempt to reach the service succeeded (1) or failed (0).',
       () => this.byEndpoint(({ service }) => toNumber(service?.isUp), Math.min),
       'min',
     )
     metrics.gauge(
       'piko_agent_node_rtt_seconds',
-      'Round trip time to each node, the shortest of the last pings of its tunnels.',
+      'Round-trip time to each node: the minimum over the recent pings of its tunnels.',
       () => this.roundTrips(),
       'min',
     )
   }
 
-  /** The counter of an endpoint's reconnects; it is scraped from now on. */
+  /** Returns an endpoint's reconnect counter, which is exported from then on. */
   reconnectsOf(endpointId: string): Counter {
     return this.reconnects.with(endpointId)
   }
 
-  /** One value for each endpoint: several listeners may serve it. */
+  /** Aggregates a value per endpoint, since several listeners may serve the same endpoint. */
   private byEndpoint(
     read: (listener: MeasuredListener['listener']) => number | undefined,
     join: (a: number, b: number) => number,

@@ -33,14 +33,14 @@ export interface AgentPageOptions {
   readonly files: Readonly<Record<string, StaticFile>>
   readonly listeners: () => readonly MeasuredListener[]
   readonly history: RequestHistory
-  /** The URL of Piko that the agent connects to. */
+  /** The Piko URL that the agent connects to. */
   readonly connectUrl: string
   readonly others?: OtherAgents | undefined
 }
 
 /**
- * The page of an agent: its tunnels, the health of its services, and the last requests, which can
- * be sent to the service again. It shows whole requests: it is for programs on this machine only.
+ * The agent's status page. Shows tunnels, service health and recent requests, which can be replayed
+ * against the service. The page exposes full requests, so only local clients may open it.
  */
 export class AgentPage {
   private readonly options: AgentPageOptions
@@ -73,7 +73,7 @@ export class AgentPage {
       : jsonReply(outcome.request)
   }
 
-  /** Sends a past request to the service again. */
+  /** Replays a recorded request against the service. */
   async repeat(id: number): Promise<RepeatOutcome> {
     const { history } = this.options
     const past = history.get(id)
@@ -85,7 +85,7 @@ export class AgentPage {
     return { request: this.requestDocument(history.add(await repeatRequest(past))) }
   }
 
-  /** The listeners and the past requests of this process. */
+  /** Returns this process's listeners and recent requests. */
   document(): AgentDocument {
     const { listeners, history, connectUrl } = this.options
     return {
@@ -133,7 +133,7 @@ function listenerDocument(
 
 const TIMEOUT_MS = 30_000
 
-/** Why a request cannot be repeated; undefined if it can. */
+/** Returns the reason a request cannot be replayed, or undefined if it can. */
 function repeatObstacle({
   body,
   isUpgrade,
@@ -145,8 +145,8 @@ function repeatObstacle({
 }
 
 /**
- * Sends a request to the service once more, as the client sent it, and reads the whole response. A
- * service that gives none is a result, too.
+ * Sends a recorded request to the service again, as the client sent it, and reads the whole
+ * response. If the service does not respond, the result is recorded as a 502.
  */
 async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest, 'id'>> {
   const { service, serviceTls, rewrite } = past.destination
@@ -184,12 +184,12 @@ async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest, 'id'>
   }
 }
 
-/** Fields of the same name stay separate. */
+/** Converts a flat header list to Node's format. Repeated headers stay separate values. */
 function headersOf(fields: Readonly<Fields>): OutgoingHttpHeaders {
   const headers: OutgoingHttpHeaders = {}
   for (let i = 0; i < fields.length; i += 2) {
     const name = (fields[i] as string).toLowerCase()
-    // A list, even of one value, is refused for some names.
+    // Node rejects an array for some headers, even if it has only one element.
     const values = fieldValues(fields, name)
     headers[name] = values.length === 1 ? values[0] : values
   }

@@ -13,7 +13,7 @@ function listener(
   return { config, isConnected: true, nodes: ['n1'], publicUrl: undefined, ...rest }
 }
 
-test('agentSummary: without a public URL clients name the endpoint in a header', () => {
+test('formatAgentSummary: suggests the endpoint header when there is no public URL', () => {
   expect(agentSummary([listener('my-endpoint')], 'http://localhost:8001')).toBe(`
 Connected to node n1.
 
@@ -23,12 +23,12 @@ Connected to node n1.
 `)
 })
 
-test('agentSummary: behind another upstream port the proxy port is not guessed', () => {
+test('formatAgentSummary: does not guess the proxy port when the upstream port is not the default', () => {
   const curl = "curl http://localhost:<proxy port> -H 'x-piko-endpoint: my-endpoint'"
   expect(agentSummary([listener('my-endpoint')], 'http://localhost:9001')).toContain(curl)
 })
 
-test('agentSummary: several endpoints and nodes are one block', () => {
+test('formatAgentSummary: lists several endpoints and nodes in one block', () => {
   const listeners = [
     listener('orders', { nodes: ['n2', 'n1'], publicUrl: 'https://orders.piko.example.com' }),
     listener('shop', { publicUrl: 'https://piko.example.com', addr: 'http://shop:80' }),
@@ -50,7 +50,7 @@ Connected to the nodes n1, n2.
 `)
 })
 
-test('agentSummary: a long list is cut', () => {
+test('formatAgentSummary: truncates a long list of endpoints', () => {
   const listeners = Array.from({ length: 30 }, (_, i) => listener(`e${i}`))
   expect(agentSummary(listeners, 'http://localhost:8001')).toContain('\n  and 10 more endpoints\n')
 })

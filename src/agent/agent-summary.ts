@@ -1,25 +1,25 @@
 import { shellWord } from '../std/shell-word.ts'
 import type { ListenerConfig } from './settings.ts'
 
-/** A listener in the summary. */
+/** A listener as shown in the startup summary. */
 export interface SummaryListener {
   readonly config: Pick<ListenerConfig, 'endpointId' | 'addr' | 'protocol' | 'hosts'>
   readonly isConnected: boolean
   readonly nodes: readonly string[]
-  /** The URL at which clients reach the endpoint, if the node knows it. */
+  /** The URL that clients use to reach the endpoint, if the node knows it. */
   readonly publicUrl: string | undefined
 }
 
-/** More listeners than this are counted only. */
+/** Maximum number of listeners to list. The rest are only counted. */
 const SHOWN_MAX = 20
 
-/** Agents know the upstream port only. If that is the default one, so is the proxy port. */
+/** Agents know only the upstream port. If it is the default, assume the proxy port is too. */
 const UPSTREAM_PORT = '8001'
 const PROXY_PORT = '8000'
 
 /**
- * The summary of a connected agent for a terminal: which endpoint leads to which service, and how
- * clients reach it.
+ * Formats the agent's startup summary for a terminal: which service each endpoint forwards to, and
+ * how clients reach the endpoint.
  *
  *     Connected to node n1.
  *
@@ -43,7 +43,7 @@ export function agentSummary(listeners: readonly SummaryListener[], connectUrl: 
 
 function connectionText(listeners: readonly SummaryListener[], nodes: readonly string[]): string {
   if (!listeners.some(({ isConnected }) => isConnected)) return 'Not connected yet'
-  // The Go Piko does not name its nodes.
+  // The Go Piko does not report node IDs.
   if (nodes.length === 0) return 'Connected'
   return `Connected to ${nodes.length === 1 ? 'node' : 'the nodes'} ${nodes.join(', ')}`
 }
@@ -54,13 +54,13 @@ function listenerLines(listener: SummaryListener, connectUrl: string): string[] 
   return [`  ${endpointId} → ${serviceText(addr)}${state}`, `    ${accessOf(listener, connectUrl)}`]
 }
 
-/** The address of a service as people read it. */
+/** Formats a service address for display. */
 export function serviceText(addr: string): string {
-  if (addr === '') return 'the targets of its allow-list'
+  if (addr === '') return 'the targets in its allowlist'
   return /^\d+$/.test(addr) ? `localhost:${addr}` : addr
 }
 
-/** The URL or the command with which a client reaches the endpoint. */
+/** Returns the URL or command that a client uses to reach the endpoint. */
 export function accessOf(
   { config, publicUrl }: Pick<SummaryListener, 'config' | 'publicUrl'>,
   connectUrl: string,

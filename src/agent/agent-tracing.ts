@@ -7,7 +7,7 @@ import { SpanExport } from '../tracing/span-export.ts'
 import { warnOfUnsupportedVariables } from '../tracing/unsupported-variables.ts'
 import type { AgentCollector } from './service/service-trace.ts'
 
-/** The tracing of an agent that has a collector of its own. */
+/** Tracing for an agent that exports spans directly to its own collector. */
 export class AgentTracing implements AgentCollector {
   readonly spans: SpanExport
   readonly sampler: Sampler
@@ -21,7 +21,7 @@ export class AgentTracing implements AgentCollector {
     this.sampler.configure(samplerOptions(config))
   }
 
-  /** Undefined: no collector is configured. */
+  /** Creates the agent's tracing. Returns undefined if no collector is configured. */
   static configured(
     config: TracingConfig | undefined,
     { metrics, logger }: { readonly metrics: Metrics; readonly logger: Logger },
@@ -37,7 +37,10 @@ export class AgentTracing implements AgentCollector {
   }
 }
 
-/** The nodes decide for their requests; who sent the others is unknown. */
+/**
+ * Nodes make the sampling decision for their requests. No other sender is known, so none is
+ * trusted.
+ */
 function samplerOptions(config: TracingConfig): SamplerOptions {
   return { sampleRate: sampleRateOf(config), trusted: [] }
 }

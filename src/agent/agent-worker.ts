@@ -7,20 +7,20 @@ import type { AgentDocument, RepeatOutcome } from './agent-document.ts'
 import { Agent } from './agent.ts'
 import type { AgentConfig } from './settings.ts'
 
-/** The calls from the first process of an agent to the others. */
+/** IPC calls from the agent's primary process to its workers. */
 export interface AgentWorkerMethods {
-  /** Connects the listeners. `index`: the number of the process, from 1. */
+  /** Connects the listeners. `index` is the worker's index, starting at 1. */
   begin(orders: { readonly settings: object; readonly index: number }): Promise<void>
   reload(settings: object): void
   metrics(body: null): Promise<MetricValues>
-  /** This process's part of the page; undefined if there is no page. */
+  /** Returns this process's part of the status page, or undefined if the page is disabled. */
   document(body: null): Promise<AgentDocument | undefined>
   repeat(requestId: number): Promise<RepeatOutcome>
-  /** Finishes the requests in flight, and ends the process. */
+  /** Finishes in-flight requests, then exits the process. */
   shutdown(body: null): void
 }
 
-/** A further process of an agent: it has tunnels of its own, and no port. */
+/** An agent's worker process. It opens its own tunnels and binds no port. */
 export class AgentWorker {
   /** Resolves when the agent has shut down. */
   readonly ended: Promise<void>
@@ -54,16 +54,16 @@ export class AgentWorker {
     })
   }
 
-  /** The first process is gone: nothing is left to remove. */
+  /** Called when the primary process is gone. An agent worker has nothing to clean up. */
   abandoned(): void {}
 
-  /** Resolves when the log is written. */
+  /** Resolves once the log has been flushed. */
   async close(): Promise<void> {
     await this.begun?.log.close()
   }
 
   private get agent(): Agent {
-    assert(this.begun !== undefined, 'the worker has begun')
+    assert(this.begun !== undefined, 'the worker has started')
     return this.begun.agent
   }
 }

@@ -47,30 +47,30 @@ import { parseServiceAddress } from './service/service-address.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
 
-/** How long the summary waits for listeners that do not connect. */
+/** How long the startup summary waits for listeners to connect. */
 const SUMMARY_MAX_MS = 5_000
-/** How long the further tunnels of a listener take to open in a cluster. */
+/** How long the startup summary waits for a listener's additional tunnels to open in a cluster. */
 const FURTHER_TUNNELS_MS = 300
 const UNREF = { ref: false }
 const TCP_FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
 
-/** The server refused every listener, so the agent ends. */
+/** The server rejected every listener, so the agent exits. */
 export class AgentRefusedError extends CodedError<'refused'> {
   override readonly name = 'AgentRefusedError'
 }
 
 export interface AgentOptions {
-  /** The number of this process among those of the agent; 0 is the first, which has the port. */
+  /** Index of this process among the agent's processes. 0 is the primary, which binds the port. */
   readonly workerIndex?: number
-  /** The other processes, for the page. */
+  /** The agent's worker processes, which the status page queries. */
   readonly others?: OtherAgents
 }
 
 /**
- * `piko agent`: forwards the requests and connections of each listener to its service. Listeners
- * are independent: when the server refuses one, the others continue. The agent ends when the server
- * has refused all of them.
+ * `piko agent`: forwards each listener's requests and connections to its service. Listeners are
+ * independent: if the server rejects one, the rest keep running. The agent exits once the server
+ * has rejected all of them.
  */
 export class Agent implements Reloadable<AgentConfig> {
   private config: AgentConfig
@@ -81,15 +81,15 @@ export class Agent implements Reloadable<AgentConfig> {
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requests = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
   private readonly connections = new ConnectionMetrics(this.metrics, 'piko_agent', ['endpoint'])
-  /** Undefined without the page, which alone shows them. */
+  /** Recent requests. Undefined if the status page, their only reader, is disabled. */
   private readonly history: RequestHistory | undefined
-  /** Undefined if the port of the metrics has none. */
+  /** The status page on the metrics port. Undefined if disabled. */
   readonly page: AgentPage | undefined
   private readonly isFirst: boolean
   private readonly metricsServer: LocalServer
-  /** TLS of the connection to Piko. */
+  /** TLS settings for the connection to Piko. */
   private readonly tls: ClientTlsFiles
-  /** Undefined for an agent with a token of its own, or none. */
+  /** Undefined unless the agent gets its tokens through enrollment. */
   private readonly enrolled: EnrolledAgent | undefined
   private readonly stopped = new AbortController()
   private readonly tracing: AgentTracing | undefined
@@ -98,7 +98,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly tunnelMetrics: AgentMetrics
   private isLeaving = false
   private fail: (error: AgentRefusedError) => void = () => {}
-  /** Resolves when every listener was refused. */
+  /** Resolves when the server has rejected every listener. */
   readonly failed = new Promise<AgentRefusedError>((resolve) => {
     this.fail = resolve
   })
@@ -129,17 +129,17 @@ export class Agent implements Reloadable<AgentConfig> {
     this.metricsServer = metricsServer(this.metrics, () => this.isReady, this.page)
   }
 
-  /** Whether every listener has a tunnel, and the agent is not shutting down. */
+  /** True if every listener has a tunnel and the agent is not shutting down. */
   get isReady(): boolean {
     return !this.isLeaving && this.listeners.areConnected
   }
 
-  /** Requests and connections in flight. */
+  /** Number of requests and connections in flight. */
   get exchangeCount(): number {
     return this.listeners.exchangeCount
   }
 
-  /** Connects the listeners. Rejects with a ListenError when the metrics port is taken. */
+  /** Connects the listeners. Rejects with a ListenError if the metrics port is in use. */
   async start(): Promise<void> {
     const { server } = this.config
     if (server.enabled && this.isFirst) {
@@ -153,15 +153,17 @@ export class Agent implements Reloadable<AgentConfig> {
     this.listeners.configure(this.config.listeners)
   }
 
-  /** Resolves with a summary for a terminal when the listeners are connected, or some are late. */
+  /**
+   * Returns the startup summary for a terminal, once all listeners connect or the wait times out.
+   */
   async summary(): Promise<string> {
     await Promise.race([this.listeners.settled(), wait(SUMMARY_MAX_MS, undefined, UNREF)])
-    // The first tunnel of a listener is open; the summary also names the nodes of the others.
+    // Only each listener's first tunnel is open so far. Wait for the rest, to list their nodes too.
     await wait(FURTHER_TUNNELS_MS, undefined, UNREF)
     return agentSummary(this.listeners.summary, this.config.connect.url)
   }
 
-  /** Applies the settings that may change while the agent runs: those marked `reload`. */
+  /** Applies the settings that can change at run time (those marked `reload`). */
   reload(config: AgentConfig): void {
     const { connect, server } = this.config
     const { token, tokenFile } = config.connect
@@ -170,7 +172,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.listeners.configure(config.listeners)
   }
 
-  /** Finishes the requests in flight, then stops; cuts them when the grace period ends. */
+  /** Shuts down gracefully. Requests still in flight after the grace period are aborted. */
   async shutdown(): Promise<void> {
     this.say('agent leaving')
     this.isLeaving = true
@@ -191,7 +193,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.say('agent stopped')
   }
 
-  /** Logs a step of the whole agent, which the first process reports. */
+  /** Logs an agent-wide event: at info level in the primary process, at debug level in workers. */
   private say(message: string): void {
     this.logger[this.isFirst ? 'info' : 'debug'](message)
   }
@@ -212,12 +214,12 @@ export class Agent implements Reloadable<AgentConfig> {
   private createListener(config: ListenerConfig, handler: AgentListenerHandler): AgentListener {
     if (config.protocol === 'network') {
       const options = this.connectionOptions(config, handler, ['dials-targets', 'network-services'])
-      // Through an older node, the first bytes of a client would name the target.
+      // Require node support. An older node would let the client's first bytes choose the target.
       const tunnel = { ...options.tunnel, needs: 'targets' } as const
       return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
     }
     const service = parseServiceAddress(config.addr)
-    assert(service !== undefined, 'a configured address was checked')
+    assert(service !== undefined, 'the configured address was validated')
     return config.protocol === 'http'
       ? this.createHttpListener(config, service, handler)
       : this.createTcpListener(config, service, handler)

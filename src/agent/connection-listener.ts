@@ -14,27 +14,27 @@ type LogFields = Readonly<Record<string, unknown>>
 
 export interface ConnectionListenerOptions {
   readonly tunnel: TunnelGroupOptions
-  /** How long a service may take to accept a connection. */
+  /** Timeout for connecting to the service. */
   readonly timeoutMs: number
   readonly counters: ConnectionCounters
-  /** How opened and closed connections are logged. */
+  /** Access log settings for opened and closed connections. */
   readonly accessLog: { readonly disable: boolean; readonly level: LogLevel }
   readonly accessLogger: Logger
   readonly logger: Logger
   readonly reconnects: Counter
   readonly connected: () => void
-  /** The server refused this listener for good. The last call. */
+  /** Called when the server permanently rejects this listener. No further callbacks follow. */
   readonly refused: () => void
 }
 
-/** Where one connection leads, and who hears of it. */
+/** The destination of one connection, and how to report its failure. */
 interface Way extends Omit<TcpConnectionOptions, 'timeoutMs' | 'closed'> {
   readonly unreachable: (reason: string) => void
-  /** Further fields for each line of the log. */
+  /** Extra fields to add to every log line about the connection. */
   readonly about?: LogFields
 }
 
-/** What the listeners for a TCP service and for a network share: tunnels, and TCP connections. */
+/** Base class for TCP and network listeners. Manages their tunnels and TCP connections. */
 export abstract class ConnectionListener implements TunnelGroupHandler {
   protected readonly options: ConnectionListenerOptions
   readonly tunnels: TunnelGroup
@@ -46,7 +46,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     this.tunnels = new TunnelGroup(options.tunnel, this)
   }
 
-  /** Open connections. */
+  /** Number of open connections. */
   get exchangeCount(): number {
     return this.connections.size
   }
@@ -55,7 +55,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     this.tunnels.start()
   }
 
-  /** Accepts no more connections; resolves when those whose client still exists have ended. */
+  /** Stops accepting connections. Resolves once every connection with a live client has closed. */
   async drain(): Promise<void> {
     this.connections.start()
     const drained = this.tunnels.drain()
@@ -67,14 +67,14 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     await drained
   }
 
-  /** Closes the tunnels and cuts the open connections. */
+  /** Closes the tunnels and aborts all open connections. */
   close(): void {
     this.connections.stop()
     for (const connection of this.connections) connection.abort()
     this.tunnels.destroy()
   }
 
-  // Events of the tunnel.
+  // Tunnel events.
 
   abstract accepted(...accepted: Parameters<TunnelGroupHandler['accepted']>): void
 

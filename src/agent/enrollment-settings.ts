@@ -8,18 +8,18 @@ import type { Diagnostic } from '../config/schema/section.ts'
 import { bearerToken } from '../config/schema/text-fields.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 
-/** `basic`: the short help of the command shows the setting. */
+/** Defines the join key settings. If `basic` is true, they appear in the command's short help. */
 export function joinKeyFields(basic: boolean) {
-  const help = 'Key to enroll with, in place of a token. An agent that has enrolled needs none.'
+  const help = 'Join key to enroll with, instead of a token. Not needed once the agent has enrolled.'
   const ofEnvironment = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
   return orFile('joinKey', bearerToken({ basic, ...ofEnvironment, help, mayBeWiped: true }))
 }
 
 export const STATE_DIR_HELP =
-  'Folder that keeps the private key and the name of an agent that enrolls. It has to outlast ' +
-  'restarts.'
+  "Directory that stores an enrolled agent's private key and name. It must persist across " +
+    'restarts.'
 
-/** The settings of an agent that enrolls; without `stateDir` it does not. */
+/** Enrollment settings. The agent enrolls only if `stateDir` is set. */
 export interface EnrollmentSettings {
   readonly stateDir: string
   readonly connect: {
@@ -40,23 +40,23 @@ export function* enrollmentMistakes({
   const { name, joinKey, joinKeyFile, token } = connect
   if (stateDir === '') {
     if (!joinKey.isSet && joinKeyFile === '') return
-    yield { at: 'connect', text: 'connect.join_key needs state_dir, to keep the private key' }
+    yield { at: 'connect', text: 'connect.join_key requires state_dir, where the private key is stored' }
   } else if (token?.isSet === true) {
-    const advice = 'remove connect.token (PIKO_TOKEN), or state_dir'
-    yield { at: 'connect', text: `an agent that enrolls gets its own tokens: ${advice}` }
+    const advice = 'remove either connect.token (PIKO_TOKEN) or state_dir'
+    yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${advice}` }
   } else if (name !== '' && !isAgentName(name)) {
-    yield { at: 'connect', text: `connect.name of an agent that enrolls has ${AGENT_NAME_RULE}` }
+    yield { at: 'connect', text: `connect.name of an enrolled agent must have ${AGENT_NAME_RULE}` }
   }
 }
 
-/** For `piko config check`: the file of a join key may be gone only after the enrollment. */
+/** For `piko config check`: the join key file may be missing only if the agent has enrolled. */
 export function* missingJoinKey({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
   if (connect.joinKeyFile === '' || connect.joinKey.isSet || hasIdentityKey(stateDir)) return
-  const text = 'connect.join_key_file has no join key, and the agent has not enrolled yet'
+  const text = 'connect.join_key_file contains no join key, and the agent has not enrolled yet'
   yield { at: 'connect', text }
 }
 
-/** Reads or makes the key pair. Throws a PikoError. */
+/** Creates the enrolled agent, loading or generating its key pair. Throws a PikoError. */
 export function enrolledAgentOf(
   { stateDir, connect }: EnrollmentSettings,
   { tls, signal }: { readonly tls: () => ClientTls; readonly signal?: AbortSignal },

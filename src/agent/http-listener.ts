@@ -33,34 +33,34 @@ import { ServiceHealth } from './service/service-health.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
 
-/** How often the log repeats the reason of a refused response. */
+/** Minimum interval between log lines for the same service failure. */
 const SAME_FAILURE_MS = 60_000
 
 export interface HttpListenerOptions {
   readonly tunnel: TunnelGroupOptions
   readonly service: ServiceAddress
-  /** Used when the service speaks TLS. */
+  /** TLS settings, used if the service uses TLS. */
   readonly serviceTls: () => ClientTls
-  /** How long the service may take to begin its response. */
+  /** Timeout for the service to start its response. */
   readonly timeoutMs: number
   readonly rewrite: HeadRewriteSettings
-  /** '' for none. */
+  /** Health check path. Empty disables the health check. */
   readonly healthPath: string
   readonly pool: Pick<
     SocketPoolOptions,
     'idleMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
   >
-  /** Whether requests use HTTP/2: if they or the service need it, always or never. */
+  /** When to use HTTP/2: if the request or service needs it (`auto`), always, or never. */
   readonly http2: 'auto' | 'on' | 'off'
   readonly counters: RequestCounters
-  /** Undefined: spans go to the node. */
+  /** The agent's trace collector. If undefined, spans are sent to the node. */
   readonly collector: AgentCollector | undefined
   readonly accessLog: AccessLog
-  /** Undefined: requests are forgotten. */
+  /** Records requests for the status page. If undefined, requests are not recorded. */
   readonly history: RequestHistory | undefined
   readonly reconnects: Counter
   readonly connected: () => void
-  /** The server refused this listener for good. The last call. */
+  /** Called when the server permanently rejects this listener. No further callbacks follow. */
   readonly refused: (reason: Error) => void
 }
 
@@ -112,7 +112,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.tunnels = new TunnelGroup(tunnel, this)
   }
 
-  /** Requests in flight. */
+  /** Number of requests in flight. */
   get exchangeCount(): number {
     return this.exchanges.size
   }
@@ -124,7 +124,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.tunnels.start()
   }
 
-  /** Accepts no more requests; resolves when those in flight that have a client are done. */
+  /** Stops accepting requests. Resolves once every in-flight request with a live client is done. */
   async drain(): Promise<void> {
     this.upgraded.start()
     const drained = this.tunnels.drain()
@@ -136,7 +136,7 @@ export class HttpListener implements TunnelGroupHandler {
     await drained
   }
 
-  /** Closes the tunnels and cuts the requests in flight. */
+  /** Closes the tunnels and aborts all in-flight requests. */
   close(): void {
     this.upgraded.stop()
     for (const exchange of this.exchanges.members()) exchange.abort()
@@ -148,7 +148,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.check?.stop()
   }
 
-  // Events of the tunnel.
+  // Tunnel events.
 
   accepted(stream: Stream, halfCloses: boolean): void {
     const startedMs = performance.now()
@@ -191,9 +191,9 @@ export class HttpListener implements TunnelGroupHandler {
     this.options.refused(reason)
   }
 
-  /** Logs each reason once a minute: every request to this service may fail with it. */
+  /** Logs each failure reason at most once a minute, since every request may fail the same way. */
   private serviceFailed({ cause, reason }: ServiceFailure): void {
-    // The check has logged it.
+    // The health check has already logged this failure.
     if (reason === this.check?.failure) return
     const isUnreachable = cause === 'service_unreachable'
     if (isUnreachable) this.service.unreachable()
@@ -245,7 +245,7 @@ export class HttpListener implements TunnelGroupHandler {
     })
   }
 
-  /** The service itself has responded. */
+  /** Handles a response that came from the service, rather than one the agent generated. */
   private responded({ request, response: { status } }: ServiceExchange): void {
     this.service.reached()
     if (request === undefined || this.hostHint?.isDue(status, request.fields) !== true) return
@@ -280,7 +280,7 @@ export class HttpListener implements TunnelGroupHandler {
   }
 }
 
-/** The HTTP check of a listener, which reaches the service as its requests do. */
+/** Creates a listener's HTTP health check, which connects to the service just as requests do. */
 function serviceCheck(
   { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
   rewrite: HeadRewrite | undefined,

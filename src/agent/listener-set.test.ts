@@ -13,11 +13,11 @@ function listener(endpointId: string, addr: string): ListenerConfig {
   return httpAgent(CONFIG, [{ endpointId, addr }]).listeners[0] as ListenerConfig
 }
 
-/** A set of listeners that record the calls to them. */
+/** Creates a ListenerSet whose fake listeners record their calls. */
 function listenerSet() {
   const events: string[] = []
   const handlers = new Map<string, AgentListenerHandler>()
-  /** The ids that listeners of the same name got. */
+  /** The IDs assigned to the listeners, by listener name. */
   const ids = new Map<string, readonly string[]>()
   const drained = new Map<string, () => void>()
   /** Listeners without a tunnel. */
@@ -60,7 +60,7 @@ async function settled(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve))
 }
 
-test('ListenerSet: keeps equal listeners, starts new ones, drains removed ones', async () => {
+test('ListenerSet: keeps unchanged listeners, starts new ones and drains removed ones', async () => {
   const { set, events, drained } = listenerSet()
   set.configure([listener('a', '1'), listener('b', '2')])
   set.configure([listener('b', '2'), listener('c', '3')])
@@ -73,7 +73,7 @@ test('ListenerSet: keeps equal listeners, starts new ones, drains removed ones',
   expect(set.exchangeCount).toBe(2)
 })
 
-test('ListenerSet: a changed listener drains once its successor is connected', async () => {
+test('ListenerSet: a changed listener drains once its replacement has connected', async () => {
   const { set, events, handlers } = listenerSet()
   set.configure([listener('a', '1')])
   set.configure([listener('a', '2')])
@@ -84,7 +84,7 @@ test('ListenerSet: a changed listener drains once its successor is connected', a
   expect(events.at(-1)).toBe('drain a@1')
 })
 
-test('ListenerSet: a changed listener keeps its id as long as its service is the same', () => {
+test('ListenerSet: a changed listener keeps its ID if its service is unchanged', () => {
   const { set, ids } = listenerSet()
   set.configure([listener('a', '1'), listener('b', '2')])
   set.configure([{ ...listener('a', '1'), weight: 0 }, listener('b', '3')])
@@ -93,14 +93,14 @@ test('ListenerSet: a changed listener keeps its id as long as its service is the
   expect(ids.get('b@3')).not.toEqual(ids.get('b@2'))
 })
 
-test('ListenerSet: two listeners with equal configurations both start', () => {
+test('ListenerSet: starts both of two listeners with identical configurations', () => {
   const { set, events, ids } = listenerSet()
   set.configure([listener('a', '1'), listener('a', '1')])
   expect(events).toEqual(['start a@1', 'start a@1'])
   expect(new Set(ids.get('a@1')).size).toBe(2)
 })
 
-test('ListenerSet: reports that all listeners were refused after the last refusal', () => {
+test('ListenerSet: calls allRefused only once the last listener has been rejected', () => {
   const { set, events, handlers } = listenerSet()
   set.configure([listener('a', '1'), listener('b', '2')])
   handlers.get('a@1')?.refused()
@@ -109,7 +109,7 @@ test('ListenerSet: reports that all listeners were refused after the last refusa
   expect(events.at(-1)).toBe('all refused')
 })
 
-test('ListenerSet: close closes current and draining listeners', async () => {
+test('ListenerSet: close() closes both current and draining listeners', async () => {
   const { set, events } = listenerSet()
   set.configure([listener('a', '1')])
   set.configure([listener('b', '2')])
@@ -127,7 +127,7 @@ test('ListenerSet: is connected when every listener has a tunnel', () => {
   expect(set.areConnected).toBe(false)
 })
 
-test('ListenerSet: a reload compares each listener once, not with every other one', () => {
+test('ListenerSet: a reload compares listeners in linear time, not pairwise', () => {
   const { set } = listenerSet()
   let reads = 0
   const base = listener('shop', '3000')

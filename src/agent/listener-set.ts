@@ -7,9 +7,9 @@ import type { ServiceHealth } from './service/service-health.ts'
 import type { SummaryListener } from './agent-summary.ts'
 import type { ListenerConfig, TcpListenerConfig } from './settings.ts'
 
-/** A listener of an agent, for HTTP or TCP. */
+/** An agent's HTTP or TCP listener. */
 export interface AgentListener {
-  /** Requests and connections in flight. */
+  /** Number of requests and connections in flight. */
   readonly exchangeCount: number
   readonly tunnels: Pick<
     TunnelGroup,
@@ -17,61 +17,62 @@ export interface AgentListener {
   >
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
-  /** Of a network: the list holds from now on, also for open connections. */
+  /** Network listeners only: applies a new allowlist immediately, including to open connections. */
   setList?(list: NetworkList): void
-  /** Accepts no more requests; resolves when those in flight are done. */
+  /** Stops accepting requests. Resolves once in-flight requests are done. */
   drain(): Promise<void>
-  /** Cuts the requests in flight. */
+  /** Aborts all in-flight requests. */
   close(): void
 }
 
-/** A listener with its endpoint. */
+/** A listener and its endpoint, as read by the metrics and the status page. */
 export interface MeasuredListener {
   readonly endpointId: string
   readonly config: SummaryListener['config']
   readonly listener: Pick<AgentListener, 'tunnels' | 'service'>
 }
 
-/** Names a listener, and hears whether the server accepts it. */
+/** Provides a listener's ID, and is notified when the server accepts or rejects the listener. */
 export interface AgentListenerHandler {
-  /** The id by which the nodes know it. */
+  /** The ID that nodes know the listener by. */
   readonly listenerId: string
   connected(): void
-  /** The server refused the listener for good. */
+  /** Called when the server permanently rejects the listener. */
   refused(): void
 }
 
 export interface ListenerSetOptions {
   readonly create: (config: ListenerConfig, handler: AgentListenerHandler) => AgentListener
   readonly logger: Logger
-  /** How long the requests in flight of a removed listener may take to finish. */
+  /** Returns the grace period for a removed listener's in-flight requests. */
   readonly graceMs: () => number
-  /** Every listener was refused. */
+  /** Called when the server has rejected every listener. */
   readonly allRefused: () => void
 }
 
-/** A listener with its configuration. */
+/** A running listener and its configuration. */
 interface Member {
   config: ListenerConfig
   readonly listener: AgentListener
   readonly listenerId: string
-  /** Resolves when the server has accepted or refused the listener. */
+  /** Resolves once the server has accepted or rejected the listener. */
   readonly settled: Promise<void>
   refused: boolean
 }
 
 /**
- * The listeners of an agent, changed with its configuration. A listener with the same configuration
- * continues, a new one starts, a removed one drains. A changed listener is replaced: the new one
- * connects first, so that the endpoint always has a listener. It has the id of the old one if its
- * service is the same, so that the sessions of the service go on.
+ * Keeps an agent's listeners in sync with its configuration. Unchanged listeners keep running, new
+ * ones start, and removed ones drain. A changed listener is replaced, and its replacement connects
+ * first so that the endpoint is never without a listener. If the service address is unchanged, the
+ * replacement inherits the listener ID, which preserves session affinity.
  *
- * The list of a network never waits for the cluster: each running listener gets it at once.
+ * Network allowlist changes never wait for the cluster: they apply to every running listener
+ * immediately.
  */
 export class ListenerSet {
   private readonly options: ListenerSetOptions
   private members: readonly Member[] = []
-  /** Removed listeners with requests in flight, and their endpoints. */
+  /** Removed listeners that are still draining, mapped to their endpoint IDs. */
   private readonly retiring = new Map<AgentListener, string>()
 
   constructor(options: ListenerSetOptions) {
@@ -82,26 +83,26 @@ export class ListenerSet {
     return this.all().reduce((sum, { exchangeCount }) => sum + exchangeCount, 0)
   }
 
-  /** Whether every listener has a tunnel. */
+  /** True if every listener has a tunnel. */
   get areConnected(): boolean {
     return (
       this.members.length > 0 && this.members.every(({ listener }) => listener.tunnels.isConnected)
     )
   }
 
-  /** The listeners of the present configuration. */
+  /** The listeners in the current configuration. */
   get measured(): readonly MeasuredListener[] {
     return this.members.map(({ config, listener }) => {
       return { endpointId: config.endpointId, config, listener }
     })
   }
 
-  /** Resolves when the server has accepted or refused each present listener. */
+  /** Resolves once the server has accepted or rejected every current listener. */
   async settled(): Promise<void> {
     await Promise.all(this.members.map(async ({ settled }) => settled))
   }
 
-  /** The present listeners with their configuration. */
+  /** The current listeners, as shown in the startup summary. */
   get summary(): readonly SummaryListener[] {
     return this.members.map(({ config, listener: { tunnels } }) => {
       const { isConnected, nodes, publicUrl } = tunnels
@@ -109,7 +110,7 @@ export class ListenerSet {
     })
   }
 
-  /** Starts, keeps and removes listeners so that they match `configs`. */
+  /** Starts and removes listeners to match `configs`. */
   configure(configs: readonly ListenerConfig[]): void {
     const present = grouped(this.members, ({ config }) => textOf(config))
     const kept = configs.map((config) => present.get(textOf(config))?.shift())
@@ -145,7 +146,10 @@ export class ListenerSet {
     return [...this.members.map(({ listener }) => listener), ...this.retiring.keys()]
   }
 
-  /** A listener that retires permits what its endpoint permits now, which may be nothing. */
+  /**
+   * Applies the allowlists. A draining listener gets its endpoint's current allowlist, which may be
+   * empty.
+   */
   private setLists(networks: readonly TcpListenerConfig[]): void {
     for (const { config, listener } of this.members) {
       if (config.protocol !== 'network') continue
@@ -196,7 +200,10 @@ export class ListenerSet {
   }
 }
 
-/** Members by a key, in their order: a reload compares thousands of them while tunnels wait. */
+/**
+ * Groups entries by key, preserving order. A reload may compare thousands of listeners and blocks
+ * the tunnels while it does, so it needs an index.
+ */
 function grouped(
   members: readonly Member[],
   keyOf: (member: Member) => string,
@@ -211,10 +218,10 @@ function grouped(
   return groups
 }
 
-/** The settings whose change needs a new listener. */
+/** Serializes the settings that cannot change without replacing the listener. */
 function textOf(config: ListenerConfig): string {
   const fixed = { ...config, allow: [], withholdAllow: false }
-  // In JSON of their own, all secrets look the same.
+  // Plain JSON.stringify redacts secrets, which would hide a changed secret.
   return JSON.stringify(sendableSettings(fixed))
 }
 

@@ -22,46 +22,47 @@ import {
   TCP_SERVICE_ADDRESS_FORMS,
 } from './service/service-address.ts'
 
-/** Connections to the service; common to the flags of `agent http` and to YAML listeners. */
+/** Settings for connections to the service, shared by `agent http` flags and YAML listeners. */
 const httpClientSection = section({
   keepAliveTimeoutMs: duration({
     default: '30s',
-    help: 'Interval of TCP keep-alive probes on connections to the service. 0 turns them off.',
+    help: 'Interval between TCP keep-alive probes on connections to the service. 0 disables them.',
   }),
   idleConnTimeoutMs: duration({
     default: '90s',
-    help: 'How long a connection to the service is kept for the next request.',
+    help: 'How long an idle connection to the service is kept open for reuse.',
   }),
   maxIdleConns: integer({
     default: 1_000,
     min: -1,
-    help: 'How many idle connections are kept; -1 is unlimited.',
+    help: 'Maximum number of idle connections to keep open. -1 means unlimited.',
   }),
   maxConnAgeMs: duration({
     default: '5m',
     help:
-      'How old a connection to the service may become before a new one replaces it, less up to a ' +
-      'fifth at random. New connections resolve the service’s name again. 0 is no limit.',
+      'Maximum age of a connection to the service before it is replaced, reduced by up to ' +
+        '20% of random jitter. New connections resolve the service’s host name again. 0 means ' +
+        'no limit.',
   }),
   reuseConnections: choice(['all', 'idempotent', 'none'], {
     default: 'all',
     help:
-      'Which requests may use a connection that has served another request. idempotent: a POST ' +
-      'opens a new connection, for services that close connections without notice. none: each ' +
-      'request opens a new connection.',
+      'Which requests may reuse a connection. idempotent: a POST opens a new connection, for ' +
+        'services that close idle connections without warning. none: every request opens a new ' +
+        'connection.',
   }),
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
     help:
-      'Whether requests reach the service over HTTP/2. auto: for an h2c:// address, and for an ' +
-      'https service if it offers no HTTP/1.1 or the request needs HTTP/2, as gRPC does. on: all ' +
-      'requests, also without TLS. ' +
-      'Upgrades such as WebSocket and NTLM logins always use HTTP/1.1.',
+      'When to use HTTP/2 to the service. auto: for an h2c:// address, and for an https ' +
+        'service that does not offer HTTP/1.1 or when the request requires HTTP/2, as gRPC ' +
+        'does. on: for all requests, even without TLS. Upgrades such as WebSocket and NTLM ' +
+        'authentication always use HTTP/1.1.',
   }),
   disableCompression: flag({
     help:
-      'Has no effect; accepted for compatibility with the Go Piko. Piko passes on the ' +
-      'client’s Accept-Encoding and never adds one.',
+      'Has no effect; accepted for compatibility with the Go Piko. Piko forwards the ' +
+        'client’s Accept-Encoding header and never adds one.',
   }),
 })
 
@@ -69,10 +70,10 @@ const hostsSetting = list({
   ifEmpty: 'harmless',
   of: hostPattern({ ifEmpty: 'harmless', help: 'A host.' }),
   help:
-    'Domains of its own for the endpoint: app.customer.com, or *.customer.com for all names ' +
-    'directly below. The token has to permit them (piko.hosts).',
+    'Custom domains for the endpoint: app.customer.com, or *.customer.com for all direct ' +
+      'subdomains. The token must allow them (piko.hosts).',
   check: (all) =>
-    all.length > CLAIMED_HOSTS_MAX ? `hosts are more than ${CLAIMED_HOSTS_MAX}` : undefined,
+    all.length > CLAIMED_HOSTS_MAX ? `more than ${CLAIMED_HOSTS_MAX} hosts` : undefined,
 })
 
 const affinitySetting = text({
@@ -80,17 +81,17 @@ const affinitySetting = text({
   default: 'none',
   allowed: AFFINITY_MODES,
   help:
-    'Which requests stay with this agent when several serve the endpoint: those of the same ' +
-    'client, with the same value of a header, or of the same session. A rule in proxy.affinity ' +
-    'of the nodes overrides this.',
+    'Session affinity when several agents serve the endpoint: requests from the same client, ' +
+      'with the same header value, or in the same session stay with this agent. A ' +
+      'proxy.affinity rule on the nodes overrides this.',
   check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity' : undefined),
 })
 
-/** TCP connections have neither fields nor cookies. */
+/** TCP connections have no headers or cookies, so affinity can only use the client IP. */
 const tcpAffinity = choice(['none', 'client'], {
   help:
-    'client: all connections of a client address stay with this agent when several serve the ' +
-    'endpoint.',
+    'client: when several agents serve the endpoint, all connections from one client IP stay ' +
+      'with this agent.',
 })
 
 const balancingFields = {
@@ -99,25 +100,25 @@ const balancingFields = {
     min: 0,
     max: WEIGHT_MAX,
     help:
-      'The part of the requests that this agent gets when several serve the endpoint, relative ' +
-      'to the others. With 0 it gets none, unless all others are gone.',
+      'This agent’s share of requests, relative to the other agents that serve the endpoint. ' +
+        'With 0 it gets requests only if no other agent is available.',
   }),
   priority: integer({
     default: DEFAULT_SHARE.priority,
     min: 1,
     max: PRIORITY_MAX,
     help:
-      'Agents with a higher number get requests only while all with a lower one are out of ' +
-      'reach: 2 for a standby.',
+      'Failover priority. Agents with a higher number get requests only while all agents ' +
+        'with a lower number are unreachable. Use 2 for a standby.',
   }),
   labels: labelList({
     help:
-      'Labels of the agent, such as version=canary, in the logs and the API of the nodes. Rules ' +
-      'in proxy.routes of the nodes choose agents by them.',
+      'Labels for the agent, such as version=canary. They appear in the nodes’ logs and API, ' +
+        'and proxy.routes rules on the nodes select agents by label.',
   }),
 }
 
-/** Settings of a listener for an HTTP service. */
+/** Settings for an HTTP listener. */
 export const listenerFields = {
   hosts: hostsSetting,
   affinity: affinitySetting,
@@ -127,9 +128,10 @@ export const listenerFields = {
     default: `${AGENT_TIMEOUT_MS}ms`,
     required: true,
     help:
-      'How long the service may take to begin its response, counted from the last byte of the ' +
-      'request that it took; then the client gets a 504. At the default value, a grpc-timeout of ' +
-      'up to 1h extends it. For tcp and tls listeners: the time to connect, by default 10s.',
+      'Timeout for the service to start its response, measured from the last request byte it ' +
+        'accepted. On timeout the client gets a 504. If left at the default, a grpc-timeout of ' +
+        'up to 1h extends it. For tcp and tls listeners this is the connect timeout, 10s by ' +
+        'default.',
   }),
   ...rewriteFields,
   health: section({
@@ -137,8 +139,9 @@ export const listenerFields = {
       ifEmpty: 'harmless',
       allowed: 'a path such as /healthz',
       help:
-        'Path that the agent asks the service for every 10s. While the response has no status ' +
-        'from 200 to 399, requests go to other agents, or get a 502.',
+        'Health check path, which the agent requests from the service every 10s. While the ' +
+          'response status is not between 200 and 399, requests go to other agents or get a ' +
+          '502.',
       check: (path) => (path === '' || isHealthPath(path) ? undefined : 'invalid health path'),
     }),
   }),
@@ -149,14 +152,14 @@ export const listenerFields = {
 
 const proxyProtocol = choice(['none', 'v2'], {
   help:
-    'v2: each connection to the service begins with a header of the PROXY protocol, version 2, ' +
-    'which names the client. The service has to expect it.',
+    'v2: start each connection to the service with a PROXY protocol v2 header that carries ' +
+      'the client’s address. The service must expect the header.',
 })
 
 const servesHttp = flag({
   help:
-    'The service of a tcp listener is a web server, which clients reach by the host name of the ' +
-    'endpoint. Nodes with tls.acme then order a certificate for that name.',
+    'Marks the service of a tcp listener as a web server that clients reach by the ' +
+      'endpoint’s host name. Nodes with tls.acme then obtain a certificate for that name.',
 })
 
 const HEADER_FOR_TCP =
@@ -166,14 +169,14 @@ const allowSetting = allowList({
   ifEmpty: 'harmless',
   basic: true,
   help:
-    `The targets that the agent of a network connects to, and no others: ${ALLOW_FORMS}. ` +
-    'Loopback and link-local addresses need an entry within these networks.',
+    `Allowlist of the targets that a network’s agent may connect to: ${ALLOW_FORMS}. ` +
+      'Loopback and link-local addresses are allowed only by an entry inside those ranges.',
 })
 
 const withholdAllow = flag({
   help:
-    'Keeps the entries of allow from the nodes, whose API and dashboard otherwise show them. A ' +
-    'client still learns whether the target that it asks for is allowed.',
+    'Hides the allow entries from the nodes, which otherwise show them in the API and ' +
+      'dashboard. A client can still tell whether the target it requests is allowed.',
 })
 
 type ListenerPlace = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
@@ -181,19 +184,19 @@ type ListenerPlace = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: 
 }
 
 /**
- * A network has `allow`, every other listener `addr`. An empty `allow` is no mistake: a refused
- * file would leave the last entry in force after it was struck.
+ * Checks that a network listener uses `allow` and every other listener uses `addr`. An empty
+ * `allow` is valid: rejecting the file would keep the last entry active after it was removed.
  */
 function* placeMistakes(listener: ListenerPlace): Generator<Diagnostic> {
   const { protocol, addr, allow, hosts, proxyProtocol: header } = listener
   if (protocol !== 'network') {
     if (addr === '') yield { at: 'addr', text: 'missing addr' }
-    if (allow.length > 0) yield { at: 'allow', text: 'allow is for network listeners' }
+    if (allow.length > 0) yield { at: 'allow', text: 'allow is only for network listeners' }
     return
   }
   const others = { addr: addr !== '', hosts: hosts.length > 0, proxy_protocol: header !== 'none' }
   for (const [at, isSet] of Object.entries(others)) {
-    if (isSet) yield { at, text: `${at} is not for network listeners` }
+    if (isSet) yield { at, text: `${at} is not supported for network listeners` }
   }
 }
 
@@ -205,7 +208,7 @@ function addrMistake(addr: string): string | undefined {
   return lacksPort ? `invalid addr: the port is missing, as in ${addr}:3000` : 'invalid addr'
 }
 
-/** A listener in the file of an agent. */
+/** A listener in the agent's configuration file. */
 export const listenerSection = section(
   {
     endpointId: endpointIdField('Endpoint to register.'),
@@ -220,10 +223,10 @@ export const listenerSection = section(
     protocol: choice(['http', 'tcp', 'tls', 'network'], {
       default: 'http',
       help:
-        'Protocol of the service. tcp carries the bytes of any protocol unchanged. tls does so, ' +
-        'too, and clients need no program of Piko: nodes with proxy.tls.passthrough find the ' +
-        'endpoint by the host name that a TLS client asks for. The service has the certificate. ' +
-        'network has no addr: each connection names its target, which has to be in allow.',
+        'Protocol of the service. tcp forwards the bytes of any protocol unchanged. tls does ' +
+          'the same, and clients need no Piko software: nodes with proxy.tls.passthrough route ' +
+          'by the TLS server name (SNI), and the service holds the certificate. network has no ' +
+          'addr: each connection specifies its target, which must be in allow.',
     }),
     allow: allowSetting,
     withholdAllow,
@@ -260,20 +263,20 @@ export const listenerSection = section(
         yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }
       }
       if (!tcpAffinity.choices?.includes(affinity)) {
-        yield { at: 'affinity', text: `affinity of a ${protocol} listener is not none or client` }
+        yield { at: 'affinity', text: `affinity of a ${protocol} listener must be none or client` }
       }
     },
   },
 )
 
-/** Settings of a listener for a TCP service. */
+/** Settings for a TCP listener. */
 export const tcpListenerFields = {
   hosts: hostsSetting,
   timeoutMs: duration({
     basic: true,
     default: `${DIAL_TIMEOUT_MS}ms`,
     required: true,
-    help: 'How long the service may take to accept a connection. Open ones have no limit.',
+    help: 'Timeout for connecting to the service. Established connections have no time limit.',
   }),
   affinity: tcpAffinity,
   ...balancingFields,
@@ -282,7 +285,7 @@ export const tcpListenerFields = {
   accessLog: connectionLogSection,
 }
 
-/** Settings of a listener for a network. */
+/** Settings for a network listener. */
 export const networkListenerFields = {
   allow: allowSetting,
   withholdAllow,

@@ -3,64 +3,64 @@ import type { HeadRewrite } from '../net/http/head-rewrite.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 
-/** The agent remembers this many requests. */
+/** Number of recent requests that the agent keeps. */
 export const REQUESTS_MAX = 100
 
-/** Longer bodies are not kept, so that 100 requests take 6.4 MB at most. */
+/** Larger request bodies are not stored, so 100 requests take at most 6.4 MB. */
 const BODY_BYTES_MAX = 64 * 1024
 
-/** The service that a request went to. */
+/** The service that a request was sent to. */
 export interface Destination {
   readonly service: ServiceAddress
-  /** Used when the service speaks TLS. */
+  /** TLS settings, used if the service uses TLS. */
   readonly serviceTls: () => ClientTls
   readonly rewrite?: HeadRewrite | undefined
 }
 
-/** A request that has its response. */
+/** A completed request and its response metadata. */
 export interface PastRequest {
   readonly id: number
   readonly endpointId: string
   readonly destination: Destination
-  /** When it came, in milliseconds since 1970. */
+  /** When the request arrived (Unix time in ms). */
   readonly timeMs: number
   readonly method: string
   readonly target: string
   readonly fields: Readonly<Fields>
-  /** Undefined if it was too long to keep. */
+  /** The request body, or undefined if it was too large to store. */
   readonly body: Buffer | undefined
-  /** Whether the client asked for another protocol, such as WebSocket. */
+  /** Whether the client requested a protocol upgrade, such as WebSocket. */
   readonly isUpgrade: boolean
-  /** 499 if the client left before the response. */
+  /** The response status, or 499 if the client disconnected before the response. */
   readonly status: number
   readonly responseFields: Readonly<Fields>
   readonly responseBytes: number
   readonly durationMs: number
-  /** Why the service gave no whole response. */
+  /** Why the service did not send a complete response. */
   readonly reason: string | undefined
-  /** The id of the request that this one repeats. */
+  /** If this request is a replay, the ID of the original request. */
   readonly repeats: number | undefined
 }
 
-/** The ids of requests of one process of an agent; the next process has those that follow. */
+/** Size of each agent process's request ID range. The ranges are consecutive. */
 const IDS_PER_PROCESS = 1e12
 
-/** The number of the process that has the request. */
+/** Returns the index of the process that recorded the request. */
 export function processOf(requestId: number): number {
   return Math.floor(requestId / IDS_PER_PROCESS)
 }
 
-/** The last requests of a process of an agent. */
+/** The most recent requests of one agent process. */
 export class RequestHistory {
   private readonly requests: PastRequest[] = []
   private lastId: number
 
-  /** `process`: its number, 0 for the first. */
+  /** `processIndex` is 0 for the primary process. */
   constructor(process = 0) {
     this.lastId = process * IDS_PER_PROCESS
   }
 
-  /** The newest first. */
+  /** All recorded requests, newest first. */
   get all(): readonly PastRequest[] {
     return this.requests
   }
@@ -78,7 +78,7 @@ export class RequestHistory {
   }
 }
 
-/** Copies the body of a request while it passes, up to a limit. */
+/** Keeps a copy of a request body as it streams through, up to a size limit. */
 export class BodyCopy {
   private readonly pieces: Buffer[] = []
   private byteCount = 0
@@ -89,7 +89,7 @@ export class BodyCopy {
     else this.pieces.length = 0
   }
 
-  /** Undefined if it was too long to keep. */
+  /** The complete body, or undefined if it exceeded the limit. */
   get whole(): Buffer | undefined {
     return this.byteCount > BODY_BYTES_MAX ? undefined : Buffer.concat(this.pieces)
   }

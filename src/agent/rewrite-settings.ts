@@ -19,7 +19,8 @@ function headersSection(heads: string) {
         check: (line) => lineError(line.reveal(), valueError),
       }),
       isPairs: true,
-      help: `Headers for ${heads}, as "Name: value". They replace those of the same name.`,
+      help: `Headers to set on ${heads}, as "Name: value". They replace existing headers of the ` +
+        'same name.',
     }),
     setFromFile: list({
       ifEmpty: 'harmless',
@@ -31,22 +32,23 @@ function headersSection(heads: string) {
         checkFile: (line) => lineError(line, fileError),
       }),
       isPairs: true,
-      help: 'The same as "Name: path", with a file that holds the value and may change.',
+      help: 'Like set, but as "Name: path". The value is read from the file, which may change at ' +
+        'run time.',
     }),
     remove: list({
       ifEmpty: 'harmless',
       of: text({
         ifEmpty: 'harmless',
         help: 'A name.',
-        allowed: 'the name of a header',
+        allowed: 'a header name',
         check: headerNameError,
       }),
-      help: `Names of headers that are removed from ${heads}.`,
+      help: `Names of headers to remove from ${heads}.`,
     }),
   })
 }
 
-/** Settings of an HTTP listener that change the heads of requests and responses. */
+/** HTTP listener settings that rewrite request and response headers. */
 export const rewriteFields = {
   hostHeader: text({
     ifEmpty: 'harmless',
@@ -54,18 +56,18 @@ export const rewriteFields = {
     default: 'preserve',
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
-      'The Host that the service gets. preserve: that of the client. rewrite: the address of the ' +
-      'service, for those that refuse other hosts; redirects to it are mapped back. Any other ' +
-      'value is sent as it is.',
+      'Host header sent to the service. preserve: the client’s Host. rewrite: the service’s ' +
+        'address, for services that reject other hosts; redirects to that address are mapped ' +
+        'back. Any other value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),
-  responseHeaders: headersSection('responses of the service'),
+  responseHeaders: headersSection('responses from the service'),
 }
 
 type HeadersConfig = ConfigOf<ReturnType<typeof headersSection>>
 
-/** The settings in the form of HeadRewrite. */
+/** Converts the configuration to the settings that HeadRewrite takes. */
 export function rewriteSettings(config: {
   readonly hostHeader: string
   readonly requestHeaders: HeadersConfig
@@ -95,7 +97,7 @@ function lineError(
   line: string,
   errorOf: (rest: string) => string | undefined,
 ): string | undefined {
-  if (!line.includes(':')) return 'a header has no colon behind its name'
+  if (!line.includes(':')) return 'a header is missing the colon after its name'
   const [name, rest] = pairOf(line)
   const error = errorOf(rest)
   return headerNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)

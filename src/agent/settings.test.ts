@@ -18,13 +18,13 @@ test.each(['tunnels', 'connections'])('connect.%s in a file sets the number of t
   expect(fromFile(`${name}: 3`)).toBe(3)
 })
 
-test('connect.tunnels and its earlier name in one file are an error', () => {
+test('setting both connect.tunnels and its old name in one file is an error', () => {
   expect(() => fromFile('tunnels: 3, connections: 4')).toThrow(
     'tunnels and connections are two names of one setting',
   )
 })
 
-test('proxy_protocol is for tcp and tls listeners', () => {
+test('proxy_protocol is accepted only for tcp and tls listeners', () => {
   const read = (protocol: string) => {
     const folder = mkdtempSync(join(tmpdir(), 'piko-agent-settings-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -40,7 +40,7 @@ test('proxy_protocol is for tcp and tls listeners', () => {
 test.each([
   ['http', agentHttpConfig],
   ['tcp', agentTcpConfig],
-])('agent %s: --connect.connections means --connect.tunnels', (_, root) => {
+])('agent %s: --connect.connections is an alias for --connect.tunnels', (_, root) => {
   const tunnels = (...argv: string[]) => loadConfig(root, { argv }).connect.tunnels
   expect(tunnels('--connect.tunnels', '3')).toBe(3)
   expect(tunnels('--connect.connections', '3')).toBe(3)

@@ -25,7 +25,7 @@ import {
 export const NO_LISTENERS = 'no listeners configured'
 
 const MISSING_ALLOW =
-  'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
+  'missing allow: a network needs a list of allowed targets, such as 10.0.0.0/24:5432'
 
 const connectSection = section(
   {
@@ -34,9 +34,9 @@ const connectSection = section(
       variable: 'PIKO_URL',
       default: 'http://localhost:8001',
       required: true,
-      help: 'Upstream port of a Piko node, or of the load balancer in front of the nodes.',
+      help: 'URL of a Piko node’s upstream port, or of the load balancer in front of the nodes.',
     }),
-    ...connectFields('The agent retries without end.'),
+    ...connectFields('The agent retries indefinitely.'),
     ...joinKeyFields(false),
     tenantId: text({
       ifEmpty: 'harmless',
@@ -46,9 +46,9 @@ const connectSection = section(
     name: text({
       ifEmpty: 'harmless',
       help:
-        'Name of this agent in the API, the dashboard, events and the logs of nodes; at most 128 ' +
-        'characters are sent. An agent that enrolls does so under this name, and keeps it in ' +
-        'state_dir. By default the name of the host.',
+        'Name of this agent in the API, dashboard, events and node logs. At most 128 ' +
+          'characters are sent. An agent enrolls under this name and stores it in state_dir. ' +
+          'Defaults to the host name.',
     }),
     tunnels: integer({
       default: DEFAULT_TUNNELS,
@@ -56,33 +56,34 @@ const connectSection = section(
       min: 1,
       max: 16,
       help:
-        'How many tunnels each listener holds, each to a different node, so that the endpoint ' +
-        'stays reachable when a node fails. At most as many as the cluster has nodes; one if the ' +
-        'server does not name its node, like the Go Piko.',
+        'Number of tunnels per listener, each to a different node, so that the endpoint ' +
+          'stays reachable when a node fails. Capped at the number of nodes in the cluster, ' +
+          'and at one if the server does not report its node ID, like the Go Piko.',
     }),
   },
   { help: 'How the agent connects to Piko.' },
 )
 
-/** The settings that all commands of the agent have in common. */
+/** Settings shared by all agent commands. */
 const programFields = {
   connect: connectSection,
   stateDir: text({ ifEmpty: 'harmless', help: STATE_DIR_HELP }),
   server: section(
     {
-      enabled: flag({ basic: true, help: 'Whether to serve metrics and health.' }),
+      enabled: flag({ basic: true, help: 'Whether to serve metrics and health checks.' }),
       bindAddr: address({
         ifEmpty: 'deliberate',
         default: ':5000',
         help:
-          'Address of /metrics, /health and /ready. /ready responds 200 when every listener has ' +
-          'a tunnel, else 503.',
+          'Address to serve /metrics, /health and /ready on. /ready returns 200 when every ' +
+            'listener has a tunnel, and 503 otherwise.',
       }),
       ui: flag({
         default: true,
         help:
-          'Whether the port has a page, at /ui/, with the tunnels and the last 100 requests, and ' +
-          'can send these again. Only if bind_addr is a loopback address: it is for this machine.',
+          'Whether to serve a status page at /ui/ that shows the tunnels and the last 100 ' +
+            'requests, and can replay them. The page is for local use and is served only if ' +
+            'bind_addr is a loopback address.',
       }),
     },
     { help: 'The agent’s port for Prometheus and health checks.' },
@@ -92,14 +93,14 @@ const programFields = {
   workers: workerCountField({
     default: 1,
     help:
-      'Processes that carry requests, each with tunnels of its own, for more traffic than one ' +
-      'core can carry. auto: one for each core, within the limits of the container.',
+      'Number of processes that handle requests, each with its own tunnels. Raise it when ' +
+        'traffic exceeds one core. auto: one per core, within the container’s limits.',
   }),
   gracePeriodMs: duration({
     default: '1m',
     required: true,
     reload: true,
-    help: 'How long requests in flight may take to finish when the agent shuts down.',
+    help: 'How long in-flight requests may take to finish when the agent shuts down.',
   }),
 }
 
@@ -125,7 +126,7 @@ export const agentConfig = section(
   },
 )
 
-/** `piko agent http`: one listener, named by arguments; its settings are flags. */
+/** `piko agent http`: one listener, given as arguments and configured with flags. */
 export const agentHttpConfig = section(
   {
     ...listenerFields,
@@ -135,7 +136,7 @@ export const agentHttpConfig = section(
   { check: enrollmentMistakes },
 )
 
-/** `piko agent tcp` and `piko agent tls`: the same for a TCP service. */
+/** `piko agent tcp` and `piko agent tls`: one TCP listener, configured with flags. */
 export const agentTcpConfig = section(
   { ...tcpListenerFields, ...programFields },
   { check: enrollmentMistakes },
@@ -143,7 +144,7 @@ export const agentTcpConfig = section(
 
 const { url: urlField, tls: tlsSection, proxyUrl } = connectSection.fields
 
-/** `piko enroll`: the settings of the agent that concern its enrollment. */
+/** `piko enroll`: the subset of agent settings needed to enroll. */
 export const enrollConfig = section(
   {
     connect: section(
@@ -152,7 +153,8 @@ export const enrollConfig = section(
         name: text({
           ifEmpty: 'harmless',
           basic: true,
-          help: 'Name to enroll under. By default the one in state_dir, else that of the host.',
+          help: 'Name to enroll under. Defaults to the name stored in state_dir, or else the ' +
+            'host name.',
         }),
         ...joinKeyFields(true),
         timeoutMs: connectFields('The command does not retry.').timeoutMs,
@@ -166,7 +168,7 @@ export const enrollConfig = section(
   { check: enrollmentMistakes },
 )
 
-/** `piko agent network`: one listener for a network. */
+/** `piko agent network`: one network listener. */
 export const agentNetworkConfig = section(
   { ...networkListenerFields, ...programFields },
   {
@@ -207,7 +209,7 @@ export type TcpListenerConfig = Pick<
 export type ListenerConfig = HttpListenerConfig | TcpListenerConfig
 export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing'> & {
   readonly listeners: readonly ListenerConfig[]
-  /** Of agents with HTTP listeners. */
+  /** Set only for agents that can have HTTP listeners. */
   readonly tracing?: AgentFile['tracing']
 }
 export type AgentHttpConfig = ConfigOf<typeof agentHttpConfig>
@@ -220,7 +222,7 @@ export interface Service {
   readonly addr: string
 }
 
-/** The settings of `piko agent http` as those of an agent with a listener for each service. */
+/** Converts `piko agent http` settings to an agent configuration with one listener per service. */
 export function httpAgent(config: AgentHttpConfig, services: readonly Service[]): AgentConfig {
   const { hosts, affinity, weight, priority, labels, ...others } = config
   const { timeoutMs, accessLog, httpClient, tls, ...rest } = others
@@ -234,7 +236,7 @@ export function httpAgent(config: AgentHttpConfig, services: readonly Service[])
   return { ...program, listeners }
 }
 
-/** The settings of `piko agent tcp` and `piko agent tls` as those of an agent with one listener. */
+/** Converts `piko agent tcp` or `piko agent tls` settings to a one-listener agent configuration. */
 export function tcpAgent(
   config: AgentTcpConfig,
   service: Service,
@@ -250,7 +252,7 @@ export function tcpAgent(
   }
 }
 
-/** The settings of `piko agent network` as those of an agent with one listener. */
+/** Converts `piko agent network` settings to a one-listener agent configuration. */
 export function networkAgent(config: AgentNetworkConfig, endpointId: string): AgentConfig {
   const { allow, withholdAllow, timeoutMs, accessLog, ...others } = config
   const { affinity, weight, priority, labels, ...program } = others

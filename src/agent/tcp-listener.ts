@@ -6,10 +6,10 @@ import type { Stream } from '../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from './connection-listener.ts'
 import { ServiceHealth } from './service/service-health.ts'
 
-/** The one service of a TCP listener. */
+/** The service that a TCP listener forwards to. */
 export interface TcpService {
   readonly address: HostPort
-  /** Whether the service reads the PROXY protocol; the tunnel's announcement says so, too. */
+  /** Whether the service expects a PROXY protocol header. The tunnel announces this to the node. */
   readonly readsProxyHeader: boolean
 }
 
@@ -37,7 +37,7 @@ export class TcpListener extends ConnectionListener {
     features: Features<NodeFeature>,
   ): void {
     const { address, readsProxyHeader } = this.own
-    // Older nodes do not send it.
+    // Older nodes do not send the PROXY protocol header, so the agent sends a placeholder.
     const lacksHeader = readsProxyHeader && !features.has('proxy-headers')
     this.carry(stream, {
       service: address,

@@ -3,7 +3,7 @@ import type { DialPlan } from '../sdk/dial-stream.ts'
 import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 
-/** How the connections of a port reach their endpoint. `connect` gives the present settings. */
+/** Builds the plan for dialling a port's endpoint. `connect` returns the current settings. */
 export function dialPlan(
   { endpointId, target }: Pick<PortConfig, 'endpointId' | 'target'>,
   connect: () => ForwardConfig['connect'],

@@ -17,8 +17,9 @@ interface StdioStreams {
 }
 
 /**
- * `piko forward stdio`: carries one connection between two streams and an endpoint. Each direction
- * ends by itself. Resolves when both have, `output` has its bytes, and the node has all of `input`.
+ * `piko forward stdio`: pipes one connection between two streams and an endpoint. Each direction
+ * closes independently. Resolves once both have closed, `output` is flushed, and the node has
+ * received all of `input`.
  */
 export async function forwardStdio(
   endpointId: string,
@@ -43,25 +44,26 @@ export async function forwardStdio(
     { end: false },
   )
   await closeOutput(output)
-  // Nobody types to a service that has said its last word.
+  // On a terminal, stop reading input once the service has closed its side.
   if (input.isTTY) {
     input.unpipe(connection)
     connection.end()
   }
   const cause = await closed
-  // Without half-close, the end of the service has closed both directions in order.
+  // Without half-close support, the service's EOF closes both directions cleanly.
   const hasRest = input.readableLength + connection.writableLength > 0
   if (cause === undefined && connection.errored === null && !hasRest) return
   const text = `the connection to ${endpointId} ended before all input was delivered`
   throw new PikoError('reset', text, { cause: connection.errored ?? cause })
 }
 
-/** The reader of standard output sees its end, while the process goes on. */
+/** Closes standard output so that its reader sees EOF while the process keeps running. */
 async function closeOutput(output: StdioStreams['output']): Promise<void> {
   await new Promise((resolve) => output.write('', resolve))
-  // This ends a socket, even if standard input is the same one.
+  // This shuts down the write side of a socket, even if standard input shares the socket.
   await new Promise<void>((resolve) => output.end(resolve))
-  // A pipe ends only with its descriptor, which Node never closes. The next file would get that.
+  // A pipe signals EOF only when its descriptor is closed, which Node never does. Open the null
+  // device afterwards, so that the next file opened does not get that descriptor.
   closeSync(output.fd)
   openSync(devNull, 'w')
 }

@@ -10,7 +10,7 @@ import { readProxyRequest } from './proxy-request.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 import { parseLocalAddress } from './local-address.ts'
 
-/** `piko forward`: opens local ports that lead to TCP endpoints. */
+/** `piko forward`: opens local ports and forwards their connections to TCP endpoints. */
 export class Forward implements Reloadable<ForwardConfig> {
   private config: ForwardConfig
   private readonly logger: Logger
@@ -31,13 +31,13 @@ export class Forward implements Reloadable<ForwardConfig> {
     return addresses
   }
 
-  /** Applies the settings that may change while it runs: those marked `reload`. */
+  /** Applies the settings that can change at run time (those marked `reload`). */
   reload(config: ForwardConfig): void {
     const { token, tokenFile } = config.connect
     this.config = { ...this.config, connect: { ...this.config.connect, token, tokenFile } }
   }
 
-  /** Closes every port and cuts its connections, which have no end of their own to wait for. */
+  /** Closes every port and aborts its connections, since they could stay open indefinitely. */
   async shutdown(): Promise<void> {
     await Promise.all(this.ports.map(async (port) => port.close()))
     this.logger.info('forward stopped')
@@ -46,7 +46,7 @@ export class Forward implements Reloadable<ForwardConfig> {
   private createPort(port: PortConfig): ForwardedPort {
     const { addr, endpointId, protocol } = port
     const address = parseLocalAddress(addr)
-    assert(address !== undefined, 'a configured address was checked')
+    assert(address !== undefined, 'the configured address was validated')
     const { tenantId } = this.config.connect
     return new ForwardedPort({
       address,

@@ -9,6 +9,6 @@ test.each([
   ['70000', undefined],
   ['localhost', undefined],
   ['http://localhost:7000', undefined],
-])('parseLocalAddress: reads %s as %o', (addr, expected) => {
+])('parseLocalAddress: parses %s as %o', (addr, expected) => {
   expect(parseLocalAddress(addr)).toEqual(expected)
 })

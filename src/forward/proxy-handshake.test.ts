@@ -13,7 +13,7 @@ test.each([
   ['fd00::7', named('fd00::7')],
   ['db.corp', Buffer.from('CONNECT db.corp:443 HTTP/1.1\r\nHost: other:1\r\n\r\n')],
   ['fd00::7', Buffer.from('CONNECT [fd00::7]:443 HTTP/1.0\r\n\r\n')],
-])('readProxyHandshake: %s is read when its request is whole (%#)', (host, bytes) => {
+])('readProxyHandshake: parses %s once the request is complete (%#)', (host, bytes) => {
   for (let length = 0; length < bytes.length; length++) {
     expect(readProxyHandshake(bytes.subarray(0, length)).kind).toBe('more')
   }
@@ -31,7 +31,7 @@ test.each([
   ['a name with a line end', named('db\r\nx: y'), [5, 2]],
   ['an empty name', named(''), [5, 2]],
   ['SOCKS4', Buffer.of(4), [0, 91]],
-])('readProxyHandshake: %s is refused', (_, bytes, reply) => {
+])('readProxyHandshake: rejects %s', (_, bytes, reply) => {
   expect([...readProxyHandshake(bytes).bytes.subarray(0, 2)]).toEqual(reply)
 })
 
@@ -40,11 +40,11 @@ test.each([
   [400, 'CONNECT db HTTP/1.1\r\n\r\n'],
   [400, 'CONNECT 0x7f.1:22 HTTP/1.1\r\n\r\n'],
   [431, 'CONNECT db:1 HTTP/1.1\r\nx: '.padEnd(CONNECT_HEAD_BYTES_MAX, 'y')],
-])('readProxyHandshake: HTTP gets %d (%#)', (status, text) => {
+])('readProxyHandshake: responds to a bad HTTP request with %d (%#)', (status, text) => {
   expect(String(readProxyHandshake(Buffer.from(text)).bytes)).toMatch(`HTTP/1.1 ${status} `)
 })
 
-test('readProxyHandshake: any bytes are decided within the limit', () => {
+test('readProxyHandshake: accepts or rejects any input within the size limit', () => {
   fc.assert(
     fc.property(fc.constantFrom(socks(), socks(1, 0, 3)), fc.uint8Array(), (start, rest) => {
       const bytes = Buffer.concat([start, rest], CONNECT_HEAD_BYTES_MAX)

@@ -3,10 +3,10 @@ import { parseTarget } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { ipText } from '../std/ip-address.ts'
 
-/** The reply to a request: for the status 200 when its connection is open, else for a refusal. */
+/** Builds the reply to a proxy request. Status 200 means connected, and any other is a refusal. */
 export type ProxyReply = (status: number, reason?: string) => Buffer
 
-/** What the first bytes of a client say. With `isGreeted`, it gets SOCKS_GREETING first. */
+/** The result of parsing a client's first bytes. If `isGreeted`, send SOCKS_GREETING first. */
 export type ProxyHandshake = { readonly isGreeted?: boolean } & (
   | { readonly kind: 'more' }
   | { readonly kind: 'refusal'; readonly bytes: Buffer }
@@ -27,7 +27,7 @@ const CONNECT = 1
 const AddressType = { ipv4: 1, name: 3, ipv6: 4 } as const
 const SocksReply = { failure: 1, notAllowed: 2, unreachable: 4, command: 7, type: 8 } as const
 
-/** The choice of the method without authentication (RFC 1928 §3). */
+/** The method selection reply that picks "no authentication required" (RFC 1928 §3). */
 export const SOCKS_GREETING = Buffer.of(SOCKS_5, NO_AUTHENTICATION)
 
 const SOCKS_REPLIES: Readonly<Record<number, number>> = {
@@ -40,9 +40,9 @@ const SOCKS_REPLIES: Readonly<Record<number, number>> = {
 
 const MORE = { kind: 'more' } as const
 
-/** Reads all that a client of the proxy has sent so far: SOCKS5, or else HTTP's CONNECT. */
+/** Parses everything the client has sent so far as SOCKS5 or, failing that, HTTP CONNECT. */
 export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
-  // SOCKS4 has "request rejected" only.
+  // SOCKS4 is unsupported. Reply with its generic "request rejected" code.
   if (bytes[0] === SOCKS_4) return refusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
   if (bytes[0] !== SOCKS_5) return readConnect(bytes)
   const end = 2 + (bytes[1] ?? 0)
@@ -52,7 +52,7 @@ export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
 }
 
 /**
- * RFC 1928 §4. A name has its length in front.
+ * Parses a SOCKS5 request (RFC 1928 §4). A domain name is prefixed with its length.
  *
  *     │ version │ command │ 0 │ address type │ address │ port (2) │
  */
@@ -74,12 +74,12 @@ function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
   return { kind: 'request', target, byteLength: portAt + 2, reply }
 }
 
-/** RFC 1928 §6. The address from which the agent connects is not known here. */
+/** Builds a SOCKS5 reply (RFC 1928 §6). The agent's bound address is unknown, so it is zero. */
 function socksReply(code: number): Buffer {
   return Buffer.of(SOCKS_5, code, 0, AddressType.ipv4, 0, 0, 0, 0, 0, 0)
 }
 
-/** RFC 9110 §9.3.6. The fields have no meaning here. */
+/** Parses an HTTP CONNECT request (RFC 9110 §9.3.6). Headers are ignored. */
 function readConnect(bytes: Buffer): ProxyHandshake {
   const text = bytes.toString('latin1', 0, CONNECT_HEAD_BYTES_MAX)
   if (!'CONNECT '.startsWith(text.slice(0, 'CONNECT '.length))) {
@@ -95,7 +95,7 @@ function readConnect(bytes: Buffer): ProxyHandshake {
 }
 
 function httpReply(asked: number, reason = ''): Buffer {
-  // The token is that of the forward: its client has no credentials to send.
+  // A 401 concerns the token of `piko forward`. The client has no credentials to send, so use 403.
   const status = asked === 401 ? 403 : asked
   const line = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
   if (status === 200) return Buffer.from(`${line}\r\n`)

@@ -6,15 +6,15 @@ import { readFirstBytes } from '../net/socket/first-bytes.ts'
 import { describeError } from '../std/errors.ts'
 import { type ProxyHandshake, readProxyHandshake, SOCKS_GREETING } from './proxy-handshake.ts'
 
-/** How long a client may take to name its target. */
+/** Timeout for the client to send its proxy request. */
 const HANDSHAKE_MS = 10_000
 
-/** How long a client that is refused may go on sending. */
+/** How long a rejected client may keep sending before its connection is closed. */
 const LINGER_MS = 500
 
 /**
- * Reads which target a client of `piko forward socks` asks for; the bytes after its request stay
- * in the socket. Undefined: the client is refused or too slow, and its connection closes.
+ * Reads the target that a `piko forward socks` client requests. Bytes after the request stay in the
+ * socket. If the client is rejected or times out, closes the connection and returns undefined.
  */
 export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | undefined> {
   const handshake = await readHandshake(socket)
@@ -50,7 +50,10 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
   })
 }
 
-/** The status of Piko's refusal. Another server's, such as a 200, must not reach the client. */
+/**
+ * Maps a dial error to a status. Only Piko's own error statuses pass through, so that a 200 from
+ * some other server never reaches the client.
+ */
 function statusOf(error: unknown): number {
   const status = error instanceof PikoError ? (error.status ?? 0) : 0
   return [401, 403, 429, 502, 504].includes(status) ? status : 503

@@ -10,7 +10,7 @@ const targetField = text({
   ifEmpty: 'harmless',
   basic: true,
   allowed: TARGET_FORMS,
-  help: 'Host and port to connect to, if the endpoint is the network of an agent.',
+  help: 'Host and port to connect to, if the endpoint is an agent’s network.',
   check: (target) => (target === '' || parseTarget(target) ? undefined : 'invalid target'),
 })
 
@@ -25,7 +25,8 @@ const portSection = section(
     endpointId: endpointIdField('Endpoint to connect to.'),
     target: targetField,
     protocol: choice(['tcp', 'socks'], {
-      help: 'socks: the port is a proxy for SOCKS5 and HTTP CONNECT; each client names its target.',
+      help: 'socks: the port is a SOCKS5 and HTTP CONNECT proxy, and each client specifies its ' +
+        'target.',
     }),
   },
   {
@@ -33,7 +34,7 @@ const portSection = section(
       if (protocol !== 'socks') return
       const mistake = proxyAddressMistake(addr)
       if (mistake !== undefined) yield { at: 'addr', text: mistake }
-      if (target !== '') yield { at: 'target', text: 'clients of socks name their own target' }
+      if (target !== '') yield { at: 'target', text: 'target is not supported for socks: each client specifies its own' }
     },
   },
 )
@@ -46,7 +47,7 @@ const programFields = {
         variable: 'PIKO_URL',
         default: 'http://localhost:8000',
         required: true,
-        help: 'Proxy port of a Piko node, or of the load balancer in front of the nodes.',
+        help: 'URL of a Piko node’s proxy port, or of the load balancer in front of the nodes.',
       }),
       tenantId: text({
         ifEmpty: 'harmless',
@@ -55,7 +56,7 @@ const programFields = {
       }),
       ...connectFields('If it fails, the client’s connection is reset.'),
     },
-    { help: 'How connections reach Piko.' },
+    { help: 'How to connect to Piko.' },
   ),
   log: logSection,
 }
@@ -65,7 +66,7 @@ export const forwardConfig = section(
   {
     ports: items(portSection, {
       ifEmpty: 'harmless',
-      help: 'Ports to open and the endpoints behind them.',
+      help: 'Local ports to open and the endpoints they forward to.',
     }),
     ...programFields,
   },
@@ -77,13 +78,13 @@ export const forwardConfig = section(
   },
 )
 
-/** `piko forward tcp`: one port, named by arguments. */
+/** `piko forward tcp`: one port, given as arguments. */
 export const forwardTcpConfig = section({ target: targetField, ...programFields })
 
-/** `piko forward socks`: the same for a proxy. */
+/** `piko forward socks`: one proxy port, given as arguments. */
 export const forwardSocksConfig = section(programFields)
 
-/** `piko forward stdio`: one connection, and no log. */
+/** `piko forward stdio`: one connection, without logging. */
 export const forwardStdioConfig = section({ target: targetField, connect: programFields.connect })
 
 export type ForwardConfig = ConfigOf<typeof forwardConfig>

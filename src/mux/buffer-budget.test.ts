@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { World, zeros } from '../../test/support/yamux-world.ts'
 import { BufferBudget, CENSUS_MS } from './buffer-budget.ts'
 
-/** A budget of 1,000 bytes on a clock that the test moves, and the names that it has evicted. */
+/** Creates a 1,000-byte budget on a fake clock, and records the names that it evicts. */
 function budgeted() {
   vi.useFakeTimers({ toFake: ['performance'] })
   onTestFinished(() => void vi.useRealTimers())
@@ -20,7 +20,7 @@ function budgeted() {
   return { budget, evicted, keep }
 }
 
-test('BufferBudget: evicts from the client that holds most, what has waited longest', () => {
+test('BufferBudget: evicts the longest-stalled stream of the client that holds the most', () => {
   const { budget, evicted, keep } = budgeted()
   keep('paused', '192.0.2.1', 300)
   for (const name of ['1', '2', '3']) keep(name, `2001:db8::${name}`, 200)
@@ -30,7 +30,7 @@ test('BufferBudget: evicts from the client that holds most, what has waited long
   expect([evicted, budget.heldBytes]).toEqual([['1'], 801])
 })
 
-test('BufferBudget: above one half, a client with more than a quarter waits', () => {
+test('BufferBudget: above half of the budget, throttles a client that holds more than a quarter', () => {
   const { budget, keep } = budgeted()
   const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isCrowding(client))
   keep('', 'a', 251)
@@ -42,7 +42,7 @@ test('BufferBudget: above one half, a client with more than a quarter waits', ()
   expect(crowding()).toEqual([])
 })
 
-test('BufferBudget: evicts a stream of any session, and gets all bytes back', () => {
+test('BufferBudget: evicts streams across sessions and reclaims all their bytes', () => {
   const budget = new BufferBudget(1_000)
   const [one, other] = [new World({ budget }), new World({ budget })]
   const [[first, firstEvents], [second]] = [one.openAcked(), other.openAcked()]

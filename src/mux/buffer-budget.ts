@@ -8,21 +8,23 @@ import {
   holdingsByClient,
 } from '../std/held-budget.ts'
 
-/** Above TIGHT_SHARE of the budget, a client that holds more than CLIENT_SHARE waits. */
+/**
+ * Once usage exceeds PRESSURE_FRACTION of the budget, clients above CLIENT_FRACTION are throttled.
+ */
 const TIGHT_SHARE = 1 / 2
 const CLIENT_SHARE = 1 / 4
 
-/** Finding those clients visits every stream, so the result is kept for so long. */
+/** How long the set of throttled clients is cached, since computing it visits every stream. */
 export const CENSUS_MS = 100
 
 /**
- * A node's limit on received bytes that their readers have not taken:
+ * A node's memory budget for bytes that were received but not yet read:
  *
- *     0 ─────────────── ½ ─────────────────────────── bytesMax
- *       all go on       │ a client that holds ¼ waits │ the client that holds most loses streams
+ *     0 ─────────────── ½ ─────────────────────────────── bytesMax
+ *       no limits       │ clients holding ¼ are throttled │ the largest client's streams are reset
  *
- * The budget only says who has to wait. The edge then holds back that client's next requests, or
- * stops reading its uploads.
+ * The budget only decides who is throttled. The proxy's edge then delays that client's next
+ * requests or stops reading its uploads.
  */
 export class BufferBudget implements HeldBudget, HolderSet {
   private readonly bytesMax: number
@@ -54,7 +56,7 @@ export class BufferBudget implements HeldBudget, HolderSet {
     for (const holder of evictions(this, this.bytesMax, nowMs)) holder.evict('budget')
   }
 
-  /** Counts a holder that belongs to no session. The returned call, made once, ends that. */
+  /** Accounts for a holder outside any session. Call the returned function once to release it. */
   keep(holder: Holder): () => void {
     const { heldBytes, movedMs } = holder
     const set = { heldBytes, holders: () => [holder] }
@@ -73,7 +75,7 @@ export class BufferBudget implements HeldBudget, HolderSet {
     return true
   }
 
-  /** Whether the client holds so much that it has to wait before it may add more. */
+  /** Returns true if the client holds so many bytes that it must wait before adding more. */
   isCrowding(client: string): boolean {
     if (this.held <= this.bytesMax * TIGHT_SHARE) return false
     const nowMs = performance.now()

@@ -6,7 +6,7 @@ import { SlabPool } from './slab-pool.ts'
 import { HEADROOM_BYTES } from './transport.ts'
 import type { Transport } from './transport.ts'
 
-/** A transport that copies the pieces, and overwrites them if it may. */
+/** A transport that copies the buffers, then overwrites them if `overwrites` is set. */
 class Sink implements Transport {
   readonly overwrites: boolean
   bufferedBytes = 0
@@ -65,7 +65,7 @@ test('FrameBatch: sends frames unchanged and in order, for any sizes and flushes
   )
 })
 
-test('FrameBatch: sends the small frames of a turn as one message of one piece', () => {
+test('FrameBatch: sends the small frames of one iteration as one message in a single buffer', () => {
   const sink = new Sink(false)
   const batch = new FrameBatch(sink, new SlabPool())
   for (let i = 0; i < 50; i++) batch.data(0, i, Buffer.alloc(100))
@@ -75,7 +75,7 @@ test('FrameBatch: sends the small frames of a turn as one message of one piece',
   expect([sink.messages.length, sink.pieces.length]).toEqual([1, 1])
 })
 
-test('FrameBatch: copies a large payload only if the transport overwrites', () => {
+test('FrameBatch: copies a large payload only if the transport modifies buffers in place', () => {
   for (const overwrites of [false, true]) {
     const sink = new Sink(overwrites)
     const batch = new FrameBatch(sink, new SlabPool())
@@ -102,7 +102,7 @@ test('FrameBatch: reuses a slab only after its bytes were sent', () => {
 })
 
 test.each([0, 65_536])(
-  'FrameBatch: joins copies of %i bytes, below the smallest message limit',
+  'FrameBatch: batches copied payloads of %i bytes into messages below the smallest size limit',
   (size) => {
     const sink = new Sink(true)
     const batch = new FrameBatch(sink, new SlabPool())
@@ -121,7 +121,7 @@ test('FrameBatch: a flush without frames sends nothing', () => {
   expect(sink.messages).toEqual([])
 })
 
-test('FrameBatch: small pieces of a stream in a row become one frame', () => {
+test('FrameBatch: coalesces consecutive small writes of a stream into one frame', () => {
   const sink = new Sink(true)
   const batch = new FrameBatch(sink, new SlabPool())
   const written = [

@@ -3,49 +3,53 @@ import type { SlabPool } from './slab-pool.ts'
 import { HEADROOM_BYTES } from './transport.ts'
 import type { Transport } from './transport.ts'
 
-/** Payloads from this size on are passed by reference: copying costs more than a second iovec. */
+/**
+ * Payloads of at least this size are passed by reference: copying costs more than an extra iovec.
+ */
 const BY_REFERENCE_BYTES = 16 * 1024
 
-/** A smaller payload is added to the frame before it, if that has data of the same stream. */
+/**
+ * A smaller payload is appended to the previous frame if that is a data frame of the same stream.
+ */
 const JOINED_BYTES = 256
 
-/** A batch of this size is sent before the end of the turn, so that the peer can start on it. */
+/** A batch this large is flushed early, so that the peer can start processing it. */
 const BATCH_BYTES_MAX = 256 * 1024
 
 /**
- * Gathers the frames that a session writes in one turn of the event loop, and sends them as one
- * message with one `write`:
+ * Collects the frames that a session writes in one event-loop iteration, and sends them as one
+ * message with a single `write`:
  *
- *     turn:    frame   frame    frame     frame            end of turn
+ *     writes:  frame   frame    frame     frame         end of iteration
  *                │       │        │         │                   │
  *     slab:   [room│hdr pay│hdr│hdr pay│hdr─┐ ┌─│hdr pay│ … ]   ▼
- *     pieces:      └──────── run ───────────┘ │ └── run ──┘    send(pieces)
+ *     buffers:     └──────── run ───────────┘ │ └── run ──┘    send(buffers)
  *                                        payload ≥ 16 KiB
  *                                        by reference
  *
- * Small payloads are copied after their header; large ones are passed by reference, unless the
- * transport overwrites them. The headroom is for the transport's own framing. If the operating
- * system accepts all bytes at once, which is usual, the slabs return to the pool. Otherwise the
- * pending write keeps them, and they are not reused.
+ * Small payloads are copied after their header. Large ones are passed by reference, unless the
+ * transport modifies them in place. The headroom is for the transport's own framing. If the
+ * operating system accepts all bytes at once, as it usually does, the slabs return to the pool.
+ * Otherwise the pending write keeps them and they are not reused.
  *
- * The small pieces that a stream writes in a row become one frame. Nodes and agents up to 0.3.0
- * count frames, and take many small ones for a flood.
+ * Consecutive small writes on one stream are coalesced into one frame. Nodes and agents up to 0.3.0
+ * count frames and treat many small ones as a flood.
  */
 export class FrameBatch {
   private readonly transport: Transport
   private readonly slabs: SlabPool
   private slab: Buffer | undefined
-  /** The start and end of the slab's current run. Earlier runs are among the pieces. */
+  /** Start and end offsets of the current run in the slab. Earlier runs are in `buffers`. */
   private runStart = 0
   private runEnd = 0
-  /** Where the last frame begins, if it lies whole in the slab and more data may join it; or -1. */
+  /** Offset of the last frame if it is entirely in the slab and can be extended, otherwise -1. */
   private joinableAt = -1
-  /** The slabs of this batch before the current one. */
+  /** Slabs that this batch has already filled. */
   private fullSlabs: Buffer[] = []
   private pieces: Uint8Array[] = []
-  /** The number of bytes that are not flushed yet. */
+  /** Number of bytes not yet flushed. */
   byteLength = 0
-  /** The number of bytes that were flushed. */
+  /** Total number of bytes flushed. */
   sentBytes = 0
 
   constructor(transport: Transport, slabs: SlabPool) {
@@ -92,7 +96,7 @@ export class FrameBatch {
     this.slabs.release(slab)
   }
 
-  /** Makes the last frame longer. Returns false if that one cannot take the payload. */
+  /** Appends the payload to the last frame. Returns false if that frame cannot be extended. */
   private join(streamId: number, payload: Uint8Array): boolean {
     const { slab, joinableAt: at } = this
     if (slab === undefined || at === -1 || this.runEnd + payload.length > slab.length) return false
@@ -135,7 +139,10 @@ export class FrameBatch {
     return this.slab
   }
 
-  /** The batch goes on in another slab, unless it is large enough. */
+  /**
+   * Handles a full slab: flushes the batch if it is large enough, otherwise continues in a new
+   * slab.
+   */
   private setAside(slab: Buffer): void {
     this.joinableAt = -1
     if (this.byteLength >= BATCH_BYTES_MAX) return this.flush()

@@ -54,7 +54,7 @@ test.each([
   expect(slabs.size).toBe(1)
 })
 
-test('MuxConnection: it is idle when its last stream was finished behind its FIN', () => {
+test('MuxConnection: becomes idle when its last stream is finished after sending FIN', () => {
   const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
   const conn = new MuxConnection(new Wire(), owner, { runtime: new MuxShared(), config })
   const stream = conn.open({ data() {}, end() {}, drain() {}, reset() {} })
@@ -64,7 +64,7 @@ test('MuxConnection: it is idle when its last stream was finished behind its FIN
   conn.whenIdle(idle)
   conn.tick(performance.now())
   expect(idle).not.toHaveBeenCalled()
-  // Nothing is written, and the peer may be silent for long.
+  // This writes no frame, and the peer may stay idle for a long time.
   stream?.finish()
   conn.tick(performance.now())
   expect(idle).toHaveBeenCalledTimes(1)
@@ -85,7 +85,7 @@ function accepting() {
 
 const { ack, fin, rst } = TypeAndFlags
 
-test('MuxConnection: an ACK and the FIN that closes a stream leave a little later', () => {
+test('MuxConnection: briefly delays an ACK and the FIN that closes a stream', () => {
   const { wire, conn, stream } = accepting()
   conn.bytes(frameOf('WindowUpdate|FIN 2 0'))
   stream.end()
@@ -98,7 +98,7 @@ test('MuxConnection: an ACK and the FIN that closes a stream leave a little late
 test.each([
   ['a reset', (stream) => stream.reset(), rst],
   ['a FIN that the peer may be waiting for', (stream) => stream.end(), fin],
-])('MuxConnection: an ACK leaves at once in front of %s', (_, act, frame) => {
+])('MuxConnection: sends an ACK immediately when it is followed by %s', (_, act, frame) => {
   const { wire, stream } = accepting()
   act(stream)
   vi.advanceTimersByTime(1)

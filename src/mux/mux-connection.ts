@@ -14,7 +14,7 @@ import { isFlood } from './transport.ts'
 import type { Transport, TransportHandler } from './transport.ts'
 import { TurnFlush } from '../net/loop/turn-flush.ts'
 
-/** The parts that all tunnels of a process share. Each program creates one instance. */
+/** Resources shared by all tunnels in a process. Each program creates one instance. */
 export class MuxShared {
   readonly slabs = new SlabPool()
   readonly turn = new TurnFlush()
@@ -22,7 +22,7 @@ export class MuxShared {
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
 
-  /** By default, for libraries, garbage collection is not changed. */
+  /** The default leaves garbage collection alone, as a library should. */
   constructor(youngGc = new YoungGenerationGc()) {
     this.youngGc = youngGc
   }
@@ -30,41 +30,42 @@ export class MuxShared {
 
 /** Receives the events of a tunnel. */
 export interface MuxConnectionHandler {
-  /** The peer opened a stream: attach a handler, or reset it, before returning. */
+  /** Called when the peer opens a stream. Attach a handler or reset the stream before returning. */
   accepted(stream: Stream): void
-  /** The peer accepts no more streams. Open ones continue. */
+  /** Called when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
-  /** This side reset a stream: it held too many bytes, or its peer exceeded a timeout. */
+  /** Called when this side resets a stream because it buffered too much or the peer timed out. */
   gaveUp?(error: YamuxError): void
-  /** The peer declined a stream, whose handler is called next. */
+  /** Called when the peer declines a stream, before the stream's handler is notified. */
   serviceUnreachable?(): void
-  /** The peer does not respond, and the session keeps its streams (`outageTimeoutMs`). */
+  /** Called when the peer stops responding. The session keeps its streams for `outageTimeoutMs`. */
   silent?(cause: YamuxError): void
-  /** The peer responds again. A GoAway that it sent meanwhile has arrived before. */
+  /** Called when the peer responds again, after any GoAway it sent during the outage is handled. */
   resumed?(): void
-  /** The tunnel has ended, after the handlers of all streams were called. Called exactly once. */
+  /** Called exactly once when the tunnel closes, after all stream handlers have been notified. */
   closed(error: YamuxError): void
 }
 
-/** With more unsent bytes, streams queue their data until the socket has drained. */
+/** Above this many unsent bytes, streams queue their data until the socket drains. */
 const CONGESTED_BYTES = 1024 * 1024
 
-/** With more unsent bytes, the peer is flooding or stuck, and the tunnel is closed. */
+/** Above this many unsent bytes, the peer is flooding or stalled, and the tunnel is closed. */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
 const CONTROL_NUMBERS_KEPT = 384
 
 /**
- * One tunnel: a yamux session on a transport. Frames are gathered in a batch and sent at the end of
- * the turn. A full socket slows down the session, and thereby the source of each stream.
+ * One tunnel: a yamux session over a transport. Frames are batched and sent at the end of the
+ * event-loop iteration. A full socket applies backpressure to the session, and through it to each
+ * stream's source.
  *
- * An ACK, and the FIN that closes a stream, are worth no packet of their own: they leave with the
- * next frame, or after a few milliseconds. They keep their place among the frames, so a reset never
- * overtakes the ACK that tells it from a refusal.
+ * An ACK, or the FIN that closes a stream, is not worth its own packet, so it is sent with the next
+ * frame or after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK
+ * that distinguishes it from a refusal.
  */
 export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   readonly session: Session
-  /** Bytes of the session that arrived, without the transport's own framing. */
+  /** Total session bytes received, excluding the transport's framing. */
   receivedBytes = 0
   private readonly transport: Transport
   private readonly owner: MuxConnectionHandler
@@ -72,8 +73,9 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private readonly batch: FrameBatch
   private readonly stopTicking: () => void
   /**
-   * Frames without payload that follow the batch, three numbers each. In the batch they would hold
-   * a slab until the end of the turn, and thousands of tunnels may answer a ping in one turn.
+   * Pending control frames that follow the batch, stored as three numbers each. In the batch they
+   * would occupy a slab until the end of the iteration, and thousands of tunnels may answer a ping
+   * at once.
    */
   private readonly controls: number[] = []
   private controlsEnd = 0
@@ -81,7 +83,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private onIdle: (() => void) | undefined
   private flushing = false
   private congested = false
-  /** The number of unsent bytes at the last tick with a congested transport. */
+  /** Number of unsent bytes at the last tick during congestion, used to detect progress. */
   private stuckBytes = 0
 
   constructor(
@@ -98,34 +100,34 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     transport.start(this)
   }
 
-  /** Bytes of the session that were sent, without the transport's own framing. */
+  /** Total session bytes sent, excluding the transport's framing. */
   get sentBytes(): number {
     return this.batch.sentBytes
   }
 
-  /** Opens a stream to the peer; undefined if the session accepts no more. */
+  /** Opens a stream to the peer. Returns undefined if the session accepts no more streams. */
   open(handler: StreamHandler): Stream | undefined {
     return this.session.open(handler, performance.now())
   }
 
-  /** Refuses new streams of the peer. Open ones continue. */
+  /** Sends GoAway and refuses new streams from the peer. Open streams continue. */
   goAway(): void {
     this.session.goAway()
     this.flush()
   }
 
-  /** Asks the peer to open no more streams, but accepts those that are on their way. */
+  /** Asks the peer to open no more streams, but still accepts those already in flight. */
   retire(): void {
     this.session.retire()
     this.flush()
   }
 
-  /** Informs the peer, ends every stream, and closes the transport once all bytes are sent. */
+  /** Notifies the peer, ends every stream, and closes the transport once all bytes are sent. */
   close(code: GoAwayCode, error: YamuxError): void {
     this.session.close(code, error)
   }
 
-  /** Calls `idle` once, as soon as no stream is open; immediately if none is open now. */
+  /** Calls `idle` once when no streams are open, which may be immediately. */
   whenIdle(idle: () => void): void {
     this.onIdle = idle
     this.checkIdle()
@@ -145,7 +147,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   data(flags: number, streamId: number, payload: Uint8Array): void {
     this.runtime.youngGc.add(payload.length)
     this.batchControls()
-    // The type of a data frame is 0, so its first word is its flags alone.
+    // The data frame type is 0, so the header's first word is just the flags.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
     if (this.batch.byteLength + this.transport.bufferedBytes > CONGESTED_BYTES) this.congest()
@@ -180,21 +182,21 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   }
 
   /**
-   * The session ended, by itself or through `close`. Its last frames are sent before the socket
-   * closes.
+   * Called when the session ends, on its own or through `close`. Flushes the final frames before
+   * closing the socket.
    */
   closed(error: YamuxError): void {
     this.stopTicking()
     this.flush()
-    // A flooding peer would continue while its last frames are pending, so they are dropped.
+    // Drop the final frames on a flood, since the peer could keep flooding while they are pending.
     if (error.code === 'flood') this.transport.destroy()
     else this.transport.close()
     this.owner.closed(error)
   }
 
   /**
-   * Called once a second. A congested transport that sent some bytes since the last call has not
-   * stalled.
+   * Called once a second. A congested transport does not count as stalled if it has sent any bytes
+   * since the last call.
    */
   tick(nowMs: number): void {
     if (this.congested) {
@@ -204,7 +206,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     }
     this.session.tick(nowMs)
     if (this.isUrgent) this.flush()
-    // A stream may have been finished, and nothing was written for it.
+    // A stream may have finished without writing a frame.
     if (this.onIdle !== undefined) this.checkIdle()
   }
 
@@ -228,7 +230,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     this.session.close(undefined, new YamuxError(code, undefined, { cause }))
   }
 
-  /** At the end of a turn, sends all frames that streams wrote in it as one message. */
+  /** Sends the frames written during this event-loop iteration as one message. */
   flushTurn(): void {
     this.flushing = false
     if (this.isUrgent) this.flush()
@@ -239,13 +241,13 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     else if (bufferedBytes > BUFFERED_BYTES_MAX) this.giveUp()
   }
 
-  /** Sends all frames, also those that are not urgent. */
+  /** Sends all frames, including those that are not urgent. */
   flush(): void {
     this.batchControls()
     this.batch.flush()
   }
 
-  /** Whether the peer may be waiting for one of the frames. */
+  /** True if the peer may be waiting for one of the pending frames. */
   private get isUrgent(): boolean {
     const { controls, session } = this
     for (let i = 0; i < this.controlsEnd; i += 3) {
@@ -261,7 +263,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     for (let i = 0; i < this.controlsEnd; i += 3) {
       batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
     }
-    // A small array is kept: to empty it would free its memory, for each request.
+    // Keep a small array allocated. Truncating it would free its memory on every request.
     if (this.controlsEnd > CONTROL_NUMBERS_KEPT) controls.length = 0
     this.controlsEnd = 0
     if (this.isDelayed) this.runtime.delayed.delete(this)

@@ -4,7 +4,7 @@ import { formatDuration } from '../std/duration.ts'
 import { DEFAULT_SESSION_CONFIG, OUTAGE_TIMEOUT_MS } from '../yamux/config.ts'
 import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
 
-/** The limits for streams of a program's tunnels. */
+/** Stream limits for a program's tunnels. */
 export const streamSection = section(
   {
     maxWindowSize: bytes({
@@ -12,17 +12,18 @@ export const streamSection = section(
       min: INITIAL_WINDOW_BYTES,
       max: 64 * 1024 * 1024,
       help:
-        'The most bytes that one stream may send to this side before they are read. A window ' +
-        'begins at 256KiB, and grows as far as the link and the speed of its reader need.',
+        'Maximum flow-control window: how many unread bytes one stream may send to this ' +
+          'side. The window starts at 256KiB and grows as needed for the network link and the ' +
+          'reader’s speed.',
     }),
     outageTimeoutMs: duration({
       default: formatDuration(OUTAGE_TIMEOUT_MS.default),
       max: formatDuration(OUTAGE_TIMEOUT_MS.max),
       help:
-        'How long open streams wait for a tunnel, or a connection between nodes, that has ' +
-        'stopped responding. New requests never wait for it. The shorter time of the two ends ' +
-        'applies; 0 cuts the streams at once.',
+        'How long open streams survive when a tunnel, or a connection between nodes, stops ' +
+          'responding. New requests never wait for it. The lower of the two peers’ values ' +
+          'applies. 0 aborts the streams immediately.',
     }),
   },
-  { help: 'Streams of a tunnel. Each carries one request or connection.' },
+  { help: 'Tunnel streams. Each carries one request or connection.' },
 )

@@ -1,6 +1,6 @@
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
-/** Collects one direction of a stream as a text of limited length. */
+/** Reads one direction of a stream into a string, up to a size limit. */
 export class ShortMessage implements StreamHandler {
   private readonly stream: Stream
   private readonly bytesMax: number
@@ -8,7 +8,10 @@ export class ShortMessage implements StreamHandler {
   private text = ''
   private isDone = false
 
-  /** `done` is called once: with undefined if the stream was reset, or was too long and is now. */
+  /**
+   * `done` is called once. It gets undefined if the stream was reset by the peer or for exceeding
+   * the limit.
+   */
   constructor(stream: Stream, bytesMax: number, done: (text: string | undefined) => void) {
     this.stream = stream
     this.bytesMax = bytesMax

@@ -1,10 +1,10 @@
-/** A slab holds the frames of many small requests. A turn with more bytes takes several. */
+/** One slab holds the frames of many small requests. A larger batch uses several slabs. */
 const SLAB_BYTES = 64 * 1024
 const FREE_SLABS_MAX = 64
 
 /**
- * Reuses the buffers of batches. The last used one is taken first, because it is still in the
- * processor's cache.
+ * A pool of batch buffers. It is LIFO, because the most recently used buffer is still in the CPU
+ * cache.
  */
 export class SlabPool {
   private readonly free: Buffer[] = []

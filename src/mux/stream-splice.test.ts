@@ -40,7 +40,7 @@ for (let i = 0; i < TEXT.length; i++) TEXT[i] = randomBelow(noise, 256)
 /** A socket whose other end is in this process. It moves bytes only when the test says so. */
 class VirtualSocket extends Socket {
   peer: VirtualSocket | undefined
-  /** The probability that it moves bytes in a turn. */
+  /** The probability that the socket moves bytes in an iteration. */
   readonly pace: number
   private readonly network: Network
   private readonly capacityBytes: number
@@ -182,7 +182,7 @@ class Network {
     this.later.push(happen)
   }
 
-  /** One turn of the event loop, in which some sockets move bytes. */
+  /** Runs one event-loop iteration, in which some sockets move bytes. */
   async turn(share: number): Promise<void> {
     if (this.later.length > 0 && this.chance(share)) {
       this.later.shift()?.()
@@ -284,7 +284,7 @@ class Path {
   private readonly openers: MuxConnection[] = []
   private readonly accepters: MuxConnection[] = []
   readonly clients: End[] = []
-  /** By the index of their client; undefined if the client left before. */
+  /** The services, by client index. Undefined if the client disconnected first. */
   readonly services: (End | undefined)[] = []
   private accepted = 0
 
@@ -448,7 +448,7 @@ function check(path: Path, seed: number): void {
 }
 
 // Takes seconds. The timeout allows for a loaded machine.
-test('spliceStreams: connections over many hops carry all bytes, and end', LONG, async () => {
+test('spliceStreams: multi-hop connections deliver all bytes and then close', LONG, async () => {
   for (const seed of [...SLOW_READERS, ...Array.from({ length: 40 }, (_, i) => i)]) {
     const path = await run(seed)
     check(path, seed)
@@ -481,7 +481,7 @@ test('spliceStreams: returns credit when the target drains', () => {
   expect(source.consumedBytes).toBe(100)
 })
 
-test('spliceStreams: an upstream that ended both directions leaves the client time to read', () => {
+test('spliceStreams: lets the client finish reading after the upstream ends both directions', () => {
   const [client, upstream] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]
   spliceStreams(client, upstream)
   upstream.send('the response')
@@ -492,7 +492,7 @@ test('spliceStreams: an upstream that ended both directions leaves the client ti
   expect(client.consumedBytes).toBe(6)
 })
 
-test('spliceStreams: a client that ended both directions is not waited for', () => {
+test('spliceStreams: finishes the upstream immediately when the client ends both directions', () => {
   const [client, upstream] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]
   spliceStreams(client, upstream)
   client.sendEnd()

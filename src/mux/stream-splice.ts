@@ -2,17 +2,17 @@ import type { YamuxError } from '../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
 /**
- * Joins two streams of different sessions; the client is at the other end of `a`:
+ * Splices two streams from different sessions. `a` is the stream that leads to the client:
  *
  *     a.data ──▶ b.write    credit for a's bytes is returned when b accepts more
  *     a.end  ──▶ b.end
  *     a.reset ─▶ b.reset    or b.finish, if a ended both directions
  *
- * and the same from b to a. If b ended both directions, a only ends: its client may still be
- * reading what was sent, however slowly.
+ * The same applies from b to a, except that if b ended both directions, a is only half-closed: its
+ * client may still be reading, however slowly.
  *
- * Bytes are not parsed, and only the windows of the streams limit how many are held. Returns the
- * handlers of both streams, for callers that process some events first.
+ * Bytes are not parsed, and buffering is bounded only by the streams' windows. Returns both
+ * streams' handlers, for callers that intercept some events.
  */
 export function spliceStreams(
   a: Stream,
@@ -28,8 +28,7 @@ export function spliceStreams(
 }
 
 /**
- * Ends this side's direction of a stream, and drops what the peer still sends until it has ended
- * its own: then `over` is called.
+ * Half-closes a stream and discards incoming data until the peer closes too. Then calls `onClosed`.
  */
 export function endAndDiscard(stream: Stream, over: () => void = () => {}): void {
   const data = (bytes: Uint8Array): void => stream.consumed(bytes.length)
@@ -41,7 +40,7 @@ export function endAndDiscard(stream: Stream, over: () => void = () => {}): void
 class StreamPipe {
   readonly source: Stream
   readonly target: Stream
-  /** Bytes written while the target was full. Their credit is returned when it accepts more. */
+  /** Bytes written while the target was full. The source gets credit for them when it drains. */
   private owedBytes = 0
 
   constructor(source: Stream, target: Stream) {
@@ -62,13 +61,13 @@ class StreamPipe {
 }
 
 /**
- * Handles the events of one stream: its data goes out, and its `drain` returns credit to the other
- * one.
+ * Handles one stream's events: forwards its data, and on `drain` returns credit to the other
+ * stream.
  */
 class SpliceEnd implements StreamHandler {
   private readonly out: StreamPipe
   private readonly back: StreamPipe
-  /** The stream has ended both directions. */
+  /** Called when the stream has ended both directions. */
   private readonly ended: () => void
 
   constructor(out: StreamPipe, back: StreamPipe, ended: () => void) {

@@ -2,12 +2,12 @@ import { Socket } from 'node:net'
 import type { Dialled } from '../net/socket/socket-dialer.ts'
 import type { Transport, TransportHandler } from './transport.ts'
 
-/** How long a closing connection may take to send pending bytes. */
+/** How long a closing connection may take to flush pending bytes. */
 const LINGER_MS = 2_000
 
 /**
- * The bytes of a session on a plain or TLS socket, without framing, for sessions between nodes.
- * Bytes that are sent while the connection is dialled are queued.
+ * Carries a session over a plain TCP or TLS socket, without framing. Used between nodes. Bytes sent
+ * while dialling are queued.
  *
  *     dialling ──▶ connected ──▶ closed
  *        └───── failed ────────────┘
@@ -22,7 +22,10 @@ export class TcpTransport implements Transport {
   private failure: Error | undefined
   private isClosed = false
 
-  /** Delivers nothing before `start`. A function starts to dial, and reports the result later. */
+  /**
+   * Takes a connected socket, or a function that dials one asynchronously. No data is delivered
+   * before `start`.
+   */
   constructor(connection: Socket | ((done: Dialled) => () => void)) {
     if (connection instanceof Socket) this.adopt(connection)
     else this.cancelDial = connection((outcome) => this.dialled(outcome))
@@ -84,7 +87,7 @@ export class TcpTransport implements Transport {
     socket.on('drain', () => this.drained())
     socket.on('end', () => socket.destroy())
     socket.once('close', () => handler.transportClosed(this.failure))
-    // The reader of the preamble has paused the socket.
+    // The socket was paused after its preamble was read.
     socket.resume()
   }
 
@@ -106,7 +109,7 @@ export class TcpTransport implements Transport {
     if (this.handler !== undefined) this.tellClosed()
   }
 
-  /** Asynchronous, like the 'close' event of a socket. */
+  /** Reports the close asynchronously, like a socket's 'close' event. */
   private tellClosed(): void {
     process.nextTick(() => this.handler?.transportClosed(this.failure))
   }

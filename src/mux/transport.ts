@@ -1,52 +1,53 @@
 import { errorCode } from '../std/errors.ts'
 
-/** Free bytes before a batch, for the transport's own framing (RFC 6455 §5.2). */
+/** Bytes reserved before a batch for the transport's framing (RFC 6455 §5.2). */
 export const HEADROOM_BYTES = 14
 
 /**
- * A reliable stream of bytes in both directions, on which a session runs. On a WebSocket, message
- * boundaries have no meaning.
+ * A reliable, bidirectional byte stream that a session runs on. On a WebSocket, message boundaries
+ * are ignored.
  */
 export interface Transport {
   /**
-   * Whether `send` overwrites the bytes. A WebSocket client masks them (RFC 6455 §5.3), so it must
-   * get copies. A server may get payloads by reference.
+   * Whether `send` modifies buffers in place. A WebSocket client masks them (RFC 6455 §5.3), so it
+   * must be given copies. A server can be given payloads by reference.
    */
   readonly overwrites: boolean
 
-  /** Bytes accepted by `send` that the operating system has not accepted yet. */
+  /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number
 
-  /** Starts to deliver bytes. Called once, before all other methods. */
+  /** Starts delivering bytes. Call it once, before any other method. */
   start(handler: TransportHandler): void
 
   /**
-   * Sends the pieces in order as one message. HEADROOM_BYTES before the first piece in its buffer
-   * are free to use. The pieces belong to the transport until `bufferedBytes` is 0.
+   * Sends the buffers in order as one message. The transport may use the HEADROOM_BYTES that
+   * precede the first buffer in memory. It owns the buffers until `bufferedBytes` is 0.
    */
   send(pieces: readonly Uint8Array[], byteLength: number): void
 
-  /** Closes after all bytes were sent. `transportClosed` follows. */
+  /** Closes once all bytes are sent, then calls `transportClosed`. */
   close(): void
 
-  /** Drops the connection at once. `transportClosed` follows. */
+  /** Drops the connection immediately, then calls `transportClosed`. */
   destroy(): void
 }
 
 export interface TransportHandler {
   /**
-   * The peer's next bytes, split anywhere. They do not change later, so the receiver may keep them.
+   * Delivers the peer's next bytes, split at any boundary. The receiver may keep the chunk, which
+   * is never modified.
    */
   bytes(chunk: Uint8Array): void
-  /** A message without bytes arrived, in order. It has no meaning in a tunnel. */
+  /** Called, in order with `bytes`, when an empty message arrives. Tunnels ignore it. */
   emptyMessage?(): void
-  /** `bufferedBytes` returned to 0. */
+  /** Called when `bufferedBytes` returns to 0. */
   drained(): void
-  /** Called exactly once, last. Without an error, the peer closed in order. */
+  /** The final callback, called exactly once. No `cause` means that the peer closed cleanly. */
   transportClosed(cause: Error | undefined): void
 }
 
-/** Whether a transport ended because its peer sent too many messages without content. */
+/** Returns true if a transport closed because its peer sent too many empty messages. */
 export function isFlood(cause: unknown): boolean {
   return errorCode(cause) === 'flood'
 }

@@ -5,7 +5,9 @@ import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
 
 const MIB = 1024 * 1024
 
-/** A far and fast link whose node reads each stream at `bytesPerSecond`, ten times a second. */
+/**
+ * Simulates a fast, high-RTT link whose node reads each stream at `bytesPerSecond`, every 100 ms.
+ */
 function downloads(config = {}) {
   const link = new SimulatedLink({ kbits: 200_000, rttMs: 100, config })
   const reader = { bytesPerSecond: Infinity, heldBytes: 0, streams: [] }
@@ -33,7 +35,7 @@ function downloads(config = {}) {
   return { link, reader }
 }
 
-test('ReceiveWindow: a slow reader holds little, however fast and far the link is', () => {
+test('ReceiveWindow: a slow reader buffers little, regardless of bandwidth and RTT', () => {
   const { link, reader } = downloads()
   reader.bytesPerSecond = 200_000
   link.agent.pour()
@@ -56,7 +58,7 @@ test.each([
   ['the largest window', { windowBytesMax: MIB }, 8 * MIB],
   ['a share of the session’s limit', { heldBytesMax: 16 * MIB }, 6 * MIB],
   ['a share of the budget', { budget: new BufferBudget(16 * MIB) }, 6 * MIB],
-])('ReceiveWindow: readers that stop hold no more than %s', (_, config, bytesMax) => {
+])('ReceiveWindow: stalled readers buffer no more than %s', (_, config, bytesMax) => {
   const { link, reader } = downloads(config)
   for (let i = 0; i < 8; i++) link.agent.pour()
   link.run(5_000)
@@ -67,7 +69,7 @@ test.each([
   expect(reader.heldBytes).toBeLessThanOrEqual(bytesMax)
 })
 
-test('ReceiveWindow: a stream that ends returns its growth to the budget', () => {
+test('ReceiveWindow: a closed stream returns its window growth to the budget', () => {
   const budget = new BufferBudget(64 * MIB)
   const { link, reader } = downloads({ budget })
   link.agent.pour()

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { formatAffinityMode, parseAffinityMode } from './affinity-mode.ts'
 
-test('parseAffinityMode: reads each mode, with fields in lower case', () => {
+test('parseAffinityMode: parses each mode and lower-cases header names', () => {
   const modes = ['none', 'client', 'header:X-User', 'cookie:Replica', 'mcp'].map(parseAffinityMode)
   expect(modes.map((mode) => mode && formatAffinityMode(mode))).toEqual([
     'none',
@@ -20,6 +20,6 @@ test.each([
   'cookie:a b',
   'cookie:a;b',
   `header:${'x'.repeat(65)}`,
-])('parseAffinityMode: refuses %j', (text) => {
+])('parseAffinityMode: rejects %j', (text) => {
   expect(parseAffinityMode(text)).toBe(undefined)
 })

@@ -1,15 +1,15 @@
 /**
- * How requests that belong together reach the same listener of an endpoint:
+ * Session affinity: which requests are routed to the same listener of an endpoint.
  *
- *     none             they need not
- *     client           all requests of one client address
- *     header:<name>    all requests with the same value of a field
- *     cookie:<name>    all requests of one browser, by a cookie that Piko sets
- *     mcp              all requests of one session of the Model Context Protocol
+ *     none             no affinity
+ *     client           all requests from one client IP
+ *     header:<name>    all requests with the same value of a header
+ *     cookie:<name>    all requests from one browser, identified by a cookie that Piko sets
+ *     mcp              all requests in one Model Context Protocol session
  */
 export interface AffinityMode {
   readonly kind: 'none' | 'client' | 'header' | 'cookie' | 'mcp'
-  /** Of the field, in lower case, or of the cookie; '' for the other kinds. */
+  /** The lower-case header name or the cookie name. Empty for the other kinds. */
   readonly name: string
 }
 
@@ -17,10 +17,10 @@ export const NO_AFFINITY: AffinityMode = { kind: 'none', name: '' }
 
 export const AFFINITY_MODES = 'none, client, header:<name>, cookie:<name>, mcp'
 
-/** Names of fields and cookies are tokens (RFC 9110 §5.6.2, RFC 6265 §4.1.1). */
+/** Header and cookie names are tokens (RFC 9110 §5.6.2, RFC 6265 §4.1.1). */
 const NAMED = /^(header|cookie):([\w!#$%&'*+.^`|~-]{1,64})$/
 
-/** Undefined when `text` is no mode. */
+/** Returns undefined if `text` is not a valid affinity mode. */
 export function parseAffinityMode(text: string): AffinityMode | undefined {
   if (text === 'none' || text === 'client' || text === 'mcp') return { kind: text, name: '' }
   const [, kind, name = ''] = NAMED.exec(text) ?? []

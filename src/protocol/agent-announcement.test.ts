@@ -46,12 +46,12 @@ const agents: fc.Arbitrary<AgentAnnouncement> = fc.record({
   priority: fc.integer({ min: 1, max: 100 }),
 })
 
-test('serializeAgent: writes the field that parseAgent reads', () => {
+test('serializeAgent: round-trips through parseAgent', () => {
   expect(serializeAgent(AGENT)).toEqual({ 'x-piko-agent': FIELD })
   expect(parseAgent(FIELD)).toEqual(AGENT)
 })
 
-test('serializeAgent: the id and the features arrive for any name', () => {
+test('serializeAgent: preserves the ID and features whatever the name is', () => {
   fc.assert(
     fc.property(agents, (agent) => {
       const field = serializeAgent(agent)['x-piko-agent'] as string
@@ -70,7 +70,7 @@ test.each([
   [16, '東'],
   [16, '"'],
 ])(
-  'serializeAgent: %i labels of 64 × %s arrive, and the rest at a node of 0.2.0',
+  'serializeAgent: round-trips %i labels of 64 × %s, and a 0.2.0 node still reads the rest',
   (count, sign) => {
     const names = Array.from({ length: count }, (_, i) => `label-${i}`.padEnd(32, '.'))
     const agent = { ...AGENT, labels: new Map(names.map((name) => [name, sign.repeat(64)])) }
@@ -80,7 +80,7 @@ test.each([
   },
 )
 
-test('parseAgent: takes any text without throwing', () => {
+test('parseAgent: never throws on arbitrary input', () => {
   fc.assert(
     fc.property(fc.string(), (text) => {
       expect(parseAgent(text)).toBeTypeOf('object')
@@ -89,11 +89,11 @@ test('parseAgent: takes any text without throwing', () => {
   )
 })
 
-test('parseAgent: an empty field announces nothing and is valid', () => {
+test('parseAgent: an empty header is valid and announces nothing', () => {
   expect(parseAgent('')).toEqual(UNANNOUNCED)
 })
 
-test('parseAgent: accepts members and features of later versions', () => {
+test('parseAgent: accepts members and features from later versions', () => {
   expect(parseAgent(`${FIELD}, colour=blue;shade=3, list=(1 2)`)).toEqual(AGENT)
   const later = FIELD.replace('(moves-first)', '(moves-first flies)')
   expect(parseAgent(later)).toMatchObject({ features: new Set(['moves-first', 'flies']) })
@@ -118,7 +118,7 @@ test.each([
   expect(parseAgent(field)).toEqual({ error })
 })
 
-test('parseAgent: 1024 characters are read, one more is not', () => {
+test('parseAgent: accepts 1024 characters and rejects 1025', () => {
   const padding = (length: number): string => `${FIELD}, pad="${'x'.repeat(length)}"`
   const room = AGENT_FIELD_CHARACTERS_MAX - padding(0).length
   expect(parseAgent(padding(room))).toEqual(AGENT)

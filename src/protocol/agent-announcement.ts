@@ -7,10 +7,10 @@ import { DEFAULT_SHARE, isPriority, isWeight, type ListenerShare } from './liste
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, Member } from './structured-dictionary.ts'
 
-/** The longest `x-piko-agent`, in bytes too: the field is ASCII. */
+/** Maximum length of `x-piko-agent`. The header is ASCII, so this is also its size in bytes. */
 export const AGENT_FIELD_CHARACTERS_MAX = 1024
 
-/** Room for the most labels, whose characters may take nine each. */
+/** Enough for the maximum number of labels, where one character may take nine when encoded. */
 const LABELS_FIELD_CHARACTERS_MAX = 10_000
 
 export const LABELS_MAX = 16
@@ -23,35 +23,35 @@ const FEATURES_MAX = 64
 /** 128 random bits in hexadecimal. */
 const LISTENER_ID = /^[0-9a-f]{32}$/
 
-/** Removed because logs and status pages show what agents announce. */
+/** Control characters are stripped, because announcements appear in logs and status pages. */
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 
-/** The description that an agent or SDK program sends with every tunnel of a listener. */
+/** The metadata that an agent or SDK program sends when it opens a tunnel for a listener. */
 export interface AgentAnnouncement extends ListenerShare {
   /**
-   * Distinguishes a second tunnel of a listener from a second listener: 32 hexadecimal digits, the
-   * same across reconnects. '' if the agent did not announce it.
+   * Identifies the listener across its tunnels and reconnects: 32 hexadecimal digits. Empty if the
+   * agent did not announce it.
    */
   readonly listenerId: string
   /**
-   * A name for logs and status pages, by default the host name. '' if the agent did not announce
-   * it.
+   * A display name for logs and status pages, by default the host name. Empty if the agent did not
+   * announce it.
    */
   readonly name: string
-  /** The version of the program: `0.1.0`. */
+  /** The program's version, such as `0.1.0`. */
   readonly version: string
-  /** Operating system and processor: `linux-x64`. */
+  /** Operating system and CPU architecture, such as `linux-x64`. */
   readonly platform: string
   readonly features: Features<AgentFeature>
   /** Labels from the agent's configuration: `region` → `eu`. */
   readonly labels: ReadonlyMap<string, string>
-  /** The affinity that the listener asks for (affinity-mode.ts). */
+  /** The session affinity that the listener requests (affinity-mode.ts). */
   readonly affinity: AffinityMode
-  /** How long the listener waits for a response of its service, if it announced that. */
+  /** The listener's timeout for its service's response, if announced. */
   readonly timeoutMs?: number | undefined
 }
 
-/** For agents that announce nothing: those of the Go Piko and of builds before the field. */
+/** Defaults for agents that announce nothing: the Go Piko, and builds that predate the header. */
 export const UNANNOUNCED: AgentAnnouncement = {
   listenerId: '',
   name: '',
@@ -64,8 +64,8 @@ export const UNANNOUNCED: AgentAnnouncement = {
 }
 
 /**
- * The fields of a handshake. Labels that do not fit into the announcement get a field of their own,
- * which nodes of 0.2.0 do not read; a name that does not fit is left out.
+ * Serializes an announcement as handshake headers. Labels that do not fit move to a separate
+ * header, which 0.2.0 nodes ignore. A name that does not fit is omitted.
  */
 export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
   const whole = fieldText(agent)
@@ -112,8 +112,8 @@ function isFit(text: string): boolean {
 }
 
 /**
- * The content of the fields, or the reason why they are ignored as a whole. Members that this
- * version does not know are skipped.
+ * Parses the announcement headers. Returns an error if they are invalid, in which case they are
+ * ignored entirely. Unknown dictionary members are skipped.
  */
 export function parseAgent(
   field: string,
@@ -147,7 +147,7 @@ function isShort(charactersMax: number): (text: string) => boolean {
   return (text) => text.length <= charactersMax && text.search(CONTROL_CHARACTERS) === -1
 }
 
-/** '' when the member is missing, undefined when it is malformed. */
+/** Returns '' if the member is missing, and undefined if it is malformed. */
 function textOf(
   member: Member | undefined,
   isValid: (text: string) => boolean,
@@ -177,7 +177,7 @@ function numberOf(
 function affinityOf(member: Member | undefined): AffinityMode | undefined {
   if (member === undefined) return NO_AFFINITY
   if (typeof member.value !== 'string') return undefined
-  // A mode of a later version.
+  // Ignore modes added by later versions.
   return parseAffinityMode(member.value) ?? NO_AFFINITY
 }
 
@@ -192,7 +192,7 @@ function labelsOf(member: Member | undefined): ReadonlyMap<string, string> | und
   return labels
 }
 
-/** Whether a node accepts the label. */
+/** Returns true if nodes accept the label. */
 export function isLabel(key: string, value: BareItem): value is string {
   return LABEL_KEY.test(key) && typeof value === 'string' && isShort(LABEL_CHARACTERS_MAX)(value)
 }

@@ -3,7 +3,7 @@ import { CLAIMED_HOSTS_MAX, parseHosts } from './claimed-hosts.ts'
 
 const hosts = (count: number) => Array.from({ length: count }, (_, i) => `a${i}.example`)
 
-test('parseHosts: reads the hosts of a field, up to the limit', () => {
+test('parseHosts: parses the hosts in a header, up to the limit', () => {
   expect(parseHosts(undefined)).toEqual([])
   expect(parseHosts('app.customer.com,*.eu.customer.com')).toEqual([
     'app.customer.com',

@@ -1,9 +1,11 @@
 import { isHostOrWildcard } from '../std/host-name.ts'
 
-/** How many hosts a listener may claim. */
+/** Maximum number of hosts that a listener may claim. */
 export const CLAIMED_HOSTS_MAX = 16
 
-/** The hosts of a field, none without one; undefined when it is malformed or has too many. */
+/**
+ * Parses `x-piko-hosts`. Returns [] if it is absent, and undefined if it is malformed or too long.
+ */
 export function parseHosts(field: unknown): readonly string[] | undefined {
   if (field === undefined) return []
   if (typeof field !== 'string') return undefined

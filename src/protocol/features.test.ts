@@ -8,17 +8,17 @@ test.each([...Object.keys(AGENT_FEATURES), ...NAMES])('features: %s is a valid n
   expect(name).toMatch(FEATURE_NAME)
 })
 
-test('nodeFeatures: reads what a node announces', () => {
+test('parseNodeFeatures: parses the features that a node announces', () => {
   expect([...nodeFeatures(NODE_FEATURES_VALUE)]).toEqual(NAMES)
 })
 
 test.each([undefined, ['avoid-node'], '"avoid-node"', `avoid-node, x="${'x'.repeat(1024)}"`])(
-  'nodeFeatures: a field that is missing, malformed or too long announces nothing: %s',
+  'parseNodeFeatures: a missing, malformed or oversized header yields no features: %s',
   (field) => {
     expect(nodeFeatures(field).size).toBe(0)
   },
 )
 
-test('nodeFeatures: features of later versions may have parameters', () => {
+test('parseNodeFeatures: accepts features from later versions that have parameters', () => {
   expect([...nodeFeatures('avoid-node, flies;height=3')]).toEqual(['avoid-node', 'flies'])
 })

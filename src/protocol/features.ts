@@ -1,130 +1,141 @@
 /**
- * Capabilities that the ends of a tunnel, and nodes among each other, announce. The side that
- * *reads* a new message announces the feature; the other side sends the message only to peers that
- * did. Each table maps a name to its meaning, which never changes.
+ * Capabilities announced by the two ends of a tunnel, and between nodes. The side that *receives* a
+ * new kind of message announces the feature, and the sender uses that message only with peers that
+ * did. Each table maps a feature name to its meaning, which never changes.
  */
 
 /** Features of agents and SDK listeners, announced in `x-piko-agent`. */
 export const AGENT_FEATURES = {
   'moves-first':
-    'Opens its next tunnel before it closes one whose node sent GoAway 0, and serves requests ' +
-    'on the old one meanwhile. Builds without `x-piko-agent` announce this in `x-piko-client`.',
+    'When a node sends GoAway 0, opens a new tunnel before closing the old one, and keeps ' +
+      'serving requests on the old one meanwhile. Builds without `x-piko-agent` announce this ' +
+      'in `x-piko-client`.',
   'outlasts-outages':
-    'Keeps the streams of a tunnel whose node does not respond. It sends GoAway 0 there, refuses ' +
-    'further streams and opens another tunnel.',
+    "Keeps a tunnel's streams open while its node is unresponsive. Sends GoAway 0 on that " +
+      'tunnel, refuses new streams on it and opens another tunnel.',
   'connection-id':
-    'Reads and removes `x-piko-connection-id` in the head of a request. A connection to the ' +
-    'service on which a user logged in (NTLM, Negotiate) then serves that client connection only.',
+    'Reads and removes the `x-piko-connection-id` request header. A service connection on ' +
+      'which a user has authenticated (NTLM, Negotiate) is then used only for that client ' +
+      'connection.',
   'connection-per-stream':
-    'Opens one connection to the service for each stream, so that a login is never shared.',
+    'Opens a separate service connection for each stream, so an authenticated connection is ' +
+      'never shared.',
   'confirms-connections':
-    'Sends a window update without credit on a stream when it has connected to its service, ' +
-    'before any byte. The node then responds to the client of a TCP connection, not already when ' +
-    'the agent accepts the stream.',
+    'Sends a zero-credit window update on a stream once it has connected to its service, ' +
+      "before any data. The node waits for this, rather than for the stream's ACK, before it " +
+      'responds to a TCP client.',
   'ends-in-order':
-    'Treats RST with the reason 2 (ended) after FIN as the orderly end of both directions: ' +
-    'delivers the bytes that arrived, then closes.',
+    'Treats RST with reason 2 (ended) after FIN as a clean close of both directions: ' +
+      'delivers the bytes already received, then closes.',
   'failure-reasons':
-    'Reads the text of an RST, such as that the response did not begin in time, and logs it.',
+    'Reads and logs the reason string of an RST, such as a response timeout.',
   'returns-spans':
-    'Reads and removes `x-piko-trace` in the head of a request. Without a collector of its own, ' +
-    'it sends its spans after the response, as a line of at most 2 KiB, except after a ' +
-    'request for another protocol.',
+    'Reads and removes the `x-piko-trace` request header. Unless it has its own collector, ' +
+      'sends its spans after the response as one line of at most 2 KiB, except for upgrade ' +
+      'requests.',
   'renews-token':
-    'Reads `x-piko-renew-in` in the response to a handshake, and sends its token on a stream of ' +
-    'the tunnel at that time. The node does not ask it to dial again before its token ends.',
+    'Reads `x-piko-renew-in` in the handshake response, and sends its token on a tunnel ' +
+      'stream at that time. The node does not ask it to reconnect before its token expires.',
   'serves-tls':
-    'Its service has a certificate of its own: its streams are TLS connections of clients, which ' +
-    'the node chooses by their ClientHello and cannot read.',
+    "The service terminates TLS itself. Streams carry clients' TLS connections, which the " +
+      'node routes by ClientHello and cannot decrypt.',
   'tcp-only':
-    'Its service is no web server, so no client asks for the host name of its endpoint, and ' +
-    'nodes order no certificate for it. The listener gets the same streams as without it.',
+    "The service is not a web server, so no client uses the endpoint's host name and nodes " +
+      'obtain no certificate for it. This does not affect which streams the listener gets.',
   'proxy-header':
-    'Its service reads the PROXY protocol: every stream begins with a header of version 2, which ' +
-    'names the client of a TCP connection and leaves that of a request open.',
+    'The service expects the PROXY protocol. Every stream starts with a v2 header, which ' +
+      "carries the client's address for a TCP connection and leaves it unspecified for an HTTP " +
+      'request.',
   'reset-codes':
-    'Reads a reason of RST from 128 on as 128 plus the code with which an HTTP/2 client reset ' +
-    'its request.',
+    'Interprets an RST reason of 128 or more as 128 plus the error code with which an HTTP/2 ' +
+      'client reset its request.',
   'late-trailers':
-    'Reads and removes the options `x-piko-trailers` and `x-piko-takes-trailers` of Connection ' +
-    'in the head of a request, and a trailer section behind a body with a Content-Length.',
-  notices: 'Reads `x-piko-notice` in the response to a handshake and logs it as a warning.',
+    'Reads and removes the Connection options `x-piko-trailers` and `x-piko-takes-trailers` ' +
+      'in a request, and reads a trailer section after a body with a Content-Length.',
+  notices: 'Reads `x-piko-notice` in the handshake response and logs it as a warning.',
   'dials-targets':
-    'Serves a network: every stream begins with the header of target-header.ts, and is a TCP ' +
-    'connection to that target. It declines a target that is down, which says nothing about the ' +
-    'others, and resets one that it does not allow with the reason 3 (forbidden).',
+    'Serves a network: every stream starts with a target header (target-header.ts) and ' +
+      'carries a TCP connection to that target. Declines the stream if the target is down, ' +
+      'which implies nothing about other targets, and resets it with reason 3 (forbidden) if ' +
+      'the target is not allowed.',
   'network-services':
-    'With `dials-targets`, reads the headers of network-header.ts: it takes the requests of ' +
-    'network services to their targets as a listener with `connection-id` does, and answers ' +
-    'questions about its list and these targets.',
+    'With `dials-targets`, reads the stream headers in network-header.ts. Forwards network ' +
+      'service requests to their targets like a listener with `connection-id`, and answers ' +
+      'status queries about its allowlist and those targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
 export const NODE_FEATURES = {
   'avoid-node':
-    'Reads `x-piko-avoid` in the handshake of a tunnel and responds 503 if it is named there.',
+    'Reads `x-piko-avoid` in a tunnel handshake and responds 503 if its own ID is listed.',
   'connection-id':
-    'Reads relayed logins (preamble kinds 2 to 5) and routes the login of a client connection to ' +
-    'one tunnel of an agent that announced `connection-id` or `connection-per-stream`.',
+    'Accepts relayed connection-bound authentication (preamble kinds 2 to 5), and pins such ' +
+      'a client connection to one tunnel of an agent that announced `connection-id` or ' +
+      '`connection-per-stream`.',
   'failure-reasons':
-    'Reads why a service gave no response: the text of an RST, and `x-piko-failure` in a 502 or ' +
-    '504 of the agent, which the node removes.',
+    'Reads why a service did not respond, from the reason string of an RST or from ' +
+      "`x-piko-failure` in an agent's 502 or 504. The node removes that header.",
   'relays-traces':
-    'Reads the ids of a trace and of a span after the preamble of a relayed request whose kind ' +
-    'has the bit 16.',
+    'Reads a trace ID and a span ID after the preamble of a relayed request whose kind has ' +
+      'flag 16 set.',
   'proxy-headers':
-    'Begins the streams of agents that announced `proxy-header` with it. Reads the header of a ' +
-    'relayed connection after the preamble whose kind has the bit 64.',
+    'Sends a PROXY protocol header on streams to agents that announced `proxy-header`. Reads ' +
+      'that header after the preamble of a relayed connection whose kind has flag 64 set.',
   'listener-ids':
-    'Reads which listener a relayed request is for, after the preamble whose kind has the bit 32.',
+    "Reads the target listener's ID after the preamble of a relayed request whose kind has " +
+      'flag 32 set.',
   'claimed-hosts':
-    'Reads `x-piko-hosts` in the handshake of a tunnel: hosts that lead to the endpoint of the ' +
-    'listener.',
-  'outlasts-outages': 'Keeps the streams of a tunnel or relay session whose peer does not respond.',
-  'ends-in-order': 'The same as the feature of agents with that name, on relayed streams.',
+    'Reads `x-piko-hosts` in a tunnel handshake: the custom domains to route to the ' +
+      "listener's endpoint.",
+  'outlasts-outages': 'Keeps the streams of a tunnel or relay session open while the peer is unresponsive.',
+  'ends-in-order': 'Same as the agent feature of this name, for relayed streams.',
   'reset-codes':
-    'Reads a reason of RST from 128 on as 128 plus the code of an HTTP/2 reset, and passes it ' +
-    'on. With 7 (REFUSED_STREAM) no service has processed the request.',
+    'Interprets an RST reason of 128 or more as 128 plus an HTTP/2 error code, and forwards ' +
+      'it. Code 7 (REFUSED_STREAM) means that no service has processed the request.',
   'late-trailers':
-    'Reads relayed requests whose kind has the bit 128: they are written for a listener with ' +
-    '`late-trailers`, and the node makes them plain for others.',
+    'Accepts relayed requests whose kind has flag 128 set. They are encoded for a listener ' +
+      'with `late-trailers`, and the node converts them to plain HTTP/1.1 for other listeners.',
   targets:
-    'Begins each stream of a listener with `dials-targets` with its header, and gives it no ' +
-    'other. Reads relayed connections that begin with this header (preamble kind 7).',
+    'Starts every stream to a listener with `dials-targets` with a target header, and sends ' +
+      'it no other streams. Accepts relayed connections that start with this header (preamble ' +
+      'kind 7).',
   services:
-    'Serves network services with `https` or a `host`, and responds to the call ' +
-    '`service-findings`.',
+    'Serves network services that use `https` or a `host`, and handles the ' +
+      '`service-findings` RPC.',
   'node-calls':
-    'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
-    'either direction.',
-  'enrolls-agents': 'Responds to the calls `agents.enroll` and `agents.sighted`.',
+    'Handles RPCs from other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
+      'each direction.',
+  'enrolls-agents': 'Handles the `agents.enroll` and `agents.sighted` RPCs.',
   'changes-agents':
-    'Applies changed labels and patterns of agents, and `shared` and `reenroll` of join keys. ' +
-    'Responds to the call `agents.is-online`.',
-  copies: 'Responds to the call `agents.machines`. The oldest such node emits `agent.duplicated`.',
+    "Applies changes to an agent's labels and patterns, and the `shared` and `reenroll` " +
+      'options of join keys. Handles the `agents.is-online` RPC.',
+  copies: 'Handles the `agents.machines` RPC. The oldest node with this feature emits ' +
+    '`agent.duplicated`.',
   'takes-records':
-    'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
-    'pages of `records.pull`.',
-  'tells-time': 'Responds to the call `clock` with its time in milliseconds since 1970.',
+    'Handles the `records.push` and `records.hand-over` RPCs, and splits buckets across the ' +
+      'pages of `records.pull`.',
+  'tells-time': 'Answers the `clock` RPC with its Unix time in milliseconds.',
   votes:
-    'Without `state_url`, responds to the calls `majority.poll`, `majority.accept` and ' +
-    '`majority.review`, and reads `exclusion` in `records.read` and `records.swap`.',
-  'tcp-ports': 'Listens on the ports of the records `port`. The oldest emits `port.closed`.',
+    'Takes part in consensus when `state_url` is unset: handles the `majority.poll`, ' +
+      '`majority.accept` and `majority.review` RPCs, and reads `exclusion` in `records.read` ' +
+      'and `records.swap`.',
+  'tcp-ports': 'Listens on the ports defined by `port` records. The oldest node with this feature emits ' +
+    '`port.closed`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES
 export type NodeFeature = keyof typeof NODE_FEATURES
 
-/** The features that a peer announced. Names of later versions are included and have no effect. */
+/** The features that a peer announced. Unknown names from later versions are kept but unused. */
 export interface Features<Name extends string> extends Iterable<string> {
   readonly size: number
   has(name: Name): boolean
 }
 
-/** For peers that announced nothing. */
+/** The feature set of a peer that announced nothing. */
 export const NO_FEATURES: Features<never> = new Set()
 
-/** The form of a feature's name: a short key of structured fields. */
+/** Syntax of a feature name: a short Structured Field key (RFC 9651). */
 export const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
 /** The features that this node announces. */

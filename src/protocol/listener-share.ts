@@ -1,8 +1,10 @@
-/** Which part of the requests of its endpoint a listener wants, beside other listeners. */
+/** A listener's load-balancing weight and failover priority within its endpoint. */
 export interface ListenerShare {
-  /** Relative to the others: 0 to 100. 0: none, unless all others are out of reach. */
+  /**
+   * Relative weight, 0 to 100. With 0, the listener gets requests only if no other is reachable.
+   */
   readonly weight: number
-  /** 1 to 100. Listeners with a higher number get requests only while the others are gone. */
+  /** 1 to 100. A listener gets requests only while none with a lower number is available. */
   readonly priority: number
 }
 

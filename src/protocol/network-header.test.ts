@@ -16,7 +16,7 @@ const decode = (bytes) =>
   decodeNetworkHeader(bytes, (all, start, end) => String.fromCharCode(...all.subarray(start, end)))
 const lineOf = (change) => `=request k ${asciiJson({ ...DEFINITION, ...change })}\n`
 
-test('network header: any name and the most authorities arrive, when the line is whole', () => {
+test('network header: round-trips any name and the largest CA bundle once the line is complete', () => {
   const rootCas = `${'A'.repeat(63)}\n`.repeat(ROOT_CAS_CHARACTERS_MAX / 64)
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 255 }), (id) => {
@@ -38,11 +38,11 @@ test.each([
   lineOf({ host: 'a\r\nb: c' }),
   lineOf({ serverName: 'a\r\nb: c' }),
   '='.repeat(2 * ROOT_CAS_CHARACTERS_MAX),
-])('network header: other bytes are a violation (%#)', (text) => {
+])('network header: rejects malformed input (%#)', (text) => {
   expect(decode(new TextEncoder().encode(text))).toEqual({ kind: 'violation' })
 })
 
-test('network question: it has a limited number of services', () => {
+test('network query: limits the number of services', () => {
   const question = (count) =>
     asciiJson({ wantsList: true, services: Array.from({ length: count }, () => DEFINITION) })
   expect(parseNetworkQuestion(question(QUESTION_SERVICES_MAX))).toBeDefined()
@@ -50,7 +50,7 @@ test('network question: it has a limited number of services', () => {
 })
 
 test.each(['', '{}', '{"causes":[1]}', '{"causes":[],"allow":[{}]}'])(
-  'network answer: %j is none',
+  'network answer: rejects %j',
   (text) => {
     expect(parseNetworkAnswer(text)).toBeUndefined()
   },

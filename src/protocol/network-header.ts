@@ -2,49 +2,50 @@ import { isObject, jsonOf, shaped } from '../std/shape.ts'
 import { decodeTargetHeader, type TargetHeader } from './target-header.ts'
 import { parseTarget } from './target.ts'
 
-/** A network service, as a node describes it to the agent of its network. */
+/** A network service's definition, which a node sends to the network's agent. */
 export interface ServiceDefinition {
-  /** Differs for each service and for each change of one. Kept connections belong to one key. */
+  /** Unique per service and per revision of it. Pooled connections belong to one key. */
   readonly key: string
-  /** The endpoint of the service, for the agent's log. */
+  /** The service's endpoint ID, for the agent's log. */
   readonly id: string
-  /** `host:port`. */
+  /** The target, as `host:port`. */
   readonly target: string
   /** `tcp`, `http` or `https`. */
   readonly protocol: string
-  /** `preserve`, `rewrite`, or the Host that the target gets. */
+  /** `preserve`, `rewrite`, or the Host header to send to the target. */
   readonly host: string
   readonly serverName?: string | undefined
-  /** PEM. */
+  /** Trusted root CAs, in PEM format. */
   readonly rootCas?: string | undefined
   readonly insecureSkipVerify?: boolean | undefined
 }
 
-/** What a node asks the agent of a network: its list, and whether it reaches these services. */
+/** A node's status query to a network's agent, for its allowlist and its services' reachability. */
 export interface NetworkQuestion {
   readonly wantsList: boolean
   readonly services: readonly ServiceDefinition[]
 }
 
 export interface NetworkAnswer {
-  /** Missing if the agent withholds it, or was not asked for it. */
+  /** The allowlist. Omitted if the agent withholds it or it was not requested. */
   readonly allow?: readonly string[] | undefined
-  /** For each service of the question, why its target is out of reach; '' if it is not. */
+  /** For each service in the query, why its target is unreachable, or '' if it is reachable. */
   readonly causes: readonly string[]
 }
 
 /**
- * The line that begins a stream to a network. Listeners with `network-services` read these beside
- * the header of a target (target-header.ts):
+ * The header line at the start of each stream to a network. Listeners with `network-services`
+ * accept these in addition to the target header (target-header.ts):
  *
- *     =request <key> <definition>\n       one HTTP request follows; its connection is kept
- *     =request <key>\n                    the same, if the agent has the definition
+ *     =request <key> <definition>\n       one HTTP request follows; its connection is pooled
+ *     =request <key>\n                    the same, if the agent has cached the definition
  *     =connection <key> <definition>\n    the bytes of a TCP connection follow
- *     =release <key>\n                    the service is gone: close its kept connections
- *     =question\n                         a NetworkQuestion and FIN follow; a NetworkAnswer returns
+ *     =release <key>\n                    the service was removed: close its pooled connections
+ *     =question\n                         a NetworkQuery and FIN follow, then a NetworkAnswer
  *
- * Definitions, questions and answers are JSON in ASCII. A definition may hold certificates, so the
- * node sends it only once in DEFINITION_RENEW_MS. The agent declines a key that it does not know.
+ * Definitions, queries and answers are ASCII-only JSON. A definition may contain certificates, so
+ * the node sends it only once per DEFINITION_RENEW_MS. The agent declines a stream with an unknown
+ * key.
  */
 export type NetworkHeader =
   | ({ readonly kind: 'target' } & TargetHeader)
@@ -56,16 +57,16 @@ export type NetworkHeader =
   | { readonly kind: 'question' }
 
 export const DEFINITION_RENEW_MS = 60_000
-/** How long the agent keeps a definition that no stream names. */
+/** How long the agent caches a definition that no stream refers to. */
 export const DEFINITION_KEEP_MS = 10 * DEFINITION_RENEW_MS
 
 export const ROOT_CAS_CHARACTERS_MAX = 16_384
-/** Leaves room for the escapes of JSON. */
+/** Leaves room for JSON escapes. */
 const LINE_BYTES_MAX = 2 * ROOT_CAS_CHARACTERS_MAX
 export const QUESTION_SERVICES_MAX = 50
 export const QUESTION_BYTES_MAX = (QUESTION_SERVICES_MAX + 1) * LINE_BYTES_MAX
 export const ANSWER_BYTES_MAX = 128 * 1024
-/** The agent answers after this time, also if a target has not responded by then. */
+/** The agent answers a query within this time, even if a target has not responded yet. */
 export const ANSWER_MS = 700
 
 const MARK = 0x3d
@@ -95,7 +96,7 @@ export type NetworkHeaderProgress =
   | { readonly kind: 'header'; readonly header: NetworkHeader; readonly byteLength: number }
   | { readonly kind: 'violation' }
 
-/** Reads the header at the start of `bytes`. */
+/** Decodes the header at the start of `bytes`. */
 export function decodeNetworkHeader(
   bytes: Uint8Array,
   decodeLatin1: (bytes: Uint8Array, start: number, end: number) => string,
@@ -133,7 +134,7 @@ const definitionShape = shaped({
   insecureSkipVerify: 'boolean?',
 })
 
-/** The host is written into the heads of requests. */
+/** Restricted to visible ASCII, because the host is written into request headers. */
 const HOST = /^[!-~]{1,300}$/
 
 function definitionOf(value: unknown): ServiceDefinition | undefined {
@@ -145,7 +146,7 @@ function definitionOf(value: unknown): ServiceDefinition | undefined {
 
 const questionShape = shaped({ wantsList: 'boolean', services: 'list' })
 
-/** Undefined for a malformed question. */
+/** Returns undefined if the query is malformed. */
 export function parseNetworkQuestion(text: string): NetworkQuestion | undefined {
   const question = questionShape(jsonOf(text))
   if (question === undefined || question.services.length > QUESTION_SERVICES_MAX) return undefined
@@ -153,7 +154,7 @@ export function parseNetworkQuestion(text: string): NetworkQuestion | undefined 
   return services.every((one) => one !== undefined) ? { ...question, services } : undefined
 }
 
-/** Undefined for a malformed answer. */
+/** Returns undefined if the answer is malformed. */
 export function parseNetworkAnswer(text: string): NetworkAnswer | undefined {
   const answer = jsonOf(text)
   if (!isObject(answer)) return undefined

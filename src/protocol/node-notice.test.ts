@@ -10,7 +10,7 @@ test.each([
   expect(serializeNotice(text)).toBe(field)
 })
 
-test('parseNotice: gives the text back without control characters, as far as it fits', () => {
+test('parseNotice: round-trips a notice, minus control characters and up to the length limit', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 2_000 }), (text) => {
       const field = serializeNotice(text)
@@ -26,7 +26,7 @@ test('parseNotice: gives the text back without control characters, as far as it 
 })
 
 test.each([undefined, ['a'], '', ' ', '%', '%E4', '%00', 'x'.repeat(1025)])(
-  'parseNotice: %j is not a notice',
+  'parseNotice: rejects %j',
   (field) => {
     expect(parseNotice(field)).toBeUndefined()
   },

@@ -1,12 +1,12 @@
-/** The limit of the encoded text. Longer fields are ignored. */
+/** Maximum length of an encoded notice. Longer headers are ignored. */
 const FIELD_CHARACTERS_MAX = 1024
 
-/** Removed, because the text is logged. */
+/** Control characters are stripped, because the notice is logged. */
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 const LONE_SURROGATES = /\p{Cs}/gu
 const NOT_PLAIN = /[^ -$&-~]/gu
 
-/** The field's value, cut off at the limit. */
+/** Percent-encodes a notice as a header value, truncated to the length limit. */
 export function serializeNotice(text: string): string {
   let field = ''
   for (const character of text.replaceAll(LONE_SURROGATES, '\ufffd')) {
@@ -17,7 +17,7 @@ export function serializeNotice(text: string): string {
   return field
 }
 
-/** The text of a field; undefined if it is missing, malformed, empty or too long. */
+/** Decodes a notice header. Returns undefined if it is missing, malformed, empty or too long. */
 export function parseNotice(field: unknown): string | undefined {
   if (typeof field !== 'string' || field.length > FIELD_CHARACTERS_MAX) return undefined
   try {

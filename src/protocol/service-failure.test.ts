@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { parseFailure, serializeFailure } from './service-failure.ts'
 
-test('a failure is read as it was written', () => {
+test('a service failure round-trips through its header', () => {
   const failure = { cause: 'timeout', reason: '127.0.0.1:3000 did not respond; 10s' } as const
   expect(parseFailure(serializeFailure(failure))).toEqual(failure)
 })
 
-test('a reason stays within its field', () => {
+test('a reason is sanitized so that it cannot break out of its header', () => {
   const written = serializeFailure({
     cause: 'service_failed',
     reason: `a\r\nSet-Cookie: é${'x'.repeat(999)}`,
@@ -15,7 +15,7 @@ test('a reason stays within its field', () => {
   expect(parseFailure(written)?.reason).toHaveLength(255)
 })
 
-test('a field that is malformed says nothing', () => {
+test('a malformed failure header is ignored', () => {
   for (const field of [undefined, '', 'timeout', 'no_upstreams; a', 'toString; a']) {
     expect(parseFailure(field)).toBeUndefined()
   }

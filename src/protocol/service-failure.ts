@@ -2,14 +2,14 @@ export const SERVICE_FAILURES = ['service_unreachable', 'service_failed', 'timeo
 
 export interface ServiceFailure {
   readonly cause: (typeof SERVICE_FAILURES)[number]
-  /** For people: `dial tcp 127.0.0.1:3000: connection refused`. */
+  /** A human-readable reason, such as `dial tcp 127.0.0.1:3000: connection refused`. */
   readonly reason: string
 }
 
 const REASON_CHARACTERS_MAX = 255
 const NOT_PRINTABLE = /[^ -~]/g
 
-/** A reason as it may stand in a field: printable ASCII, bounded. */
+/** Makes a reason safe for a header value: printable ASCII of limited length. */
 export function plainReason(text: string): string {
   return text.replace(NOT_PRINTABLE, '?').slice(0, REASON_CHARACTERS_MAX).trim()
 }
@@ -18,7 +18,7 @@ export function serializeFailure({ cause, reason }: ServiceFailure): string {
   return `${cause}; ${plainReason(reason)}`
 }
 
-/** The failure of a field; undefined when it is missing or malformed. */
+/** Parses `x-piko-failure`. Returns undefined if it is missing or malformed. */
 export function parseFailure(field: string | undefined): ServiceFailure | undefined {
   const [, word, reason = ''] = /^(\w+); (.*)$/.exec(field ?? '') ?? []
   const cause = SERVICE_FAILURES.find((known) => known === word)

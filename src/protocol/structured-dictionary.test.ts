@@ -57,7 +57,7 @@ test.each([
   ['linux/x64', new Token('linux/x64')],
   ['()', []],
   ['( a  "b" )', [new Token('a'), 'b']],
-])('parseDictionary: %s is read', (text, value) => {
+])('parseDictionary: accepts %s', (text, value) => {
   expect(valueOf(text)).toEqual(value)
 })
 
@@ -76,18 +76,18 @@ test.each([
   ['a list in a list', '((a))'],
   ['text after a value', '"a" b'],
   ['a parameter without a name', '"a";'],
-])('parseDictionary: %s is refused', (_what, text) => {
+])('parseDictionary: rejects %s', (_what, text) => {
   expect(parseDictionary(`k=${text}`)).toBeUndefined()
 })
 
-test('parseDictionary: one comma separates members, and no member is empty', () => {
+test('parseDictionary: requires exactly one comma between members and rejects empty members', () => {
   expect([...(parseDictionary(' a=1 ,\t b ') ?? [])].map(([name]) => name)).toEqual(['a', 'b'])
   for (const text of [',', 'a,', 'a,,b', ',a', 'A=1', 'a = 1']) {
     expect(parseDictionary(text)).toBeUndefined()
   }
 })
 
-test('parseDictionary: of two members with one key the last counts', () => {
+test('parseDictionary: the last of two members with the same key wins', () => {
   expect(parseDictionary('a=1, b, a=2;c=3;c=4')?.get('a')).toEqual({
     value: 2,
     parameters: new Map([['c', 4]]),

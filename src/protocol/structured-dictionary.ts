@@ -1,7 +1,7 @@
 /**
- * Dictionaries of Structured Fields (RFC 9651 §3.2), as far as the handshake of tunnels needs them:
- * strings, display strings, tokens, integers, booleans, lists of those in parentheses, and
- * parameters. Parsing is strict: malformed text is refused as a whole.
+ * The subset of Structured Field Dictionaries (RFC 9651 §3.2) that the tunnel handshake needs:
+ * strings, display strings, tokens, integers, booleans, inner lists of those, and parameters.
+ * Parsing is strict: any syntax error rejects the whole input.
  *
  *     id="4f…", features=(moves-first other), labels;region="eu"
  *     ─┬─────   ─┬───────────────────────      ─┬─────────────
@@ -9,7 +9,7 @@
  */
 export type Dictionary = ReadonlyMap<string, Member>
 
-/** A member's value with its parameters. Parameters of list items are dropped. */
+/** A dictionary member's value and parameters. Parameters on inner list items are dropped. */
 export interface Member {
   readonly value: BareItem | readonly BareItem[]
   readonly parameters: ReadonlyMap<string, BareItem>
@@ -17,7 +17,7 @@ export interface Member {
 
 export type BareItem = string | Token | number | boolean
 
-/** A word without quotes. It is not equal to the string of the same letters. */
+/** An unquoted word, which is distinct from a string with the same characters. */
 export class Token {
   readonly text: string
 
@@ -33,12 +33,12 @@ const STRING = /"((?:[ !#-[\]-~]|\\["\\])*)"/y
 const DISPLAY_STRING = /%"((?:[ !#$&-~]|%[0-9a-f]{2})*)"/y
 const BOOLEAN = /\?[01]/y
 
-/** The dictionary in `text`; undefined if the text is malformed. */
+/** Parses a dictionary. Returns undefined if `text` is malformed. */
 export function parseDictionary(text: string): Dictionary | undefined {
   return new DictionaryParser(text).parse()
 }
 
-/** Thrown and caught in this file only: a failure at any depth ends the whole parse. */
+/** Aborts the parse from any depth. Never escapes this file. */
 class MalformedError extends Error {}
 
 class DictionaryParser {
@@ -154,8 +154,8 @@ function decoded(text: string): string {
 }
 
 /**
- * The field value of a dictionary, as parseDictionary reads it. Keys, tokens and integers must
- * match the grammar. Text beyond ASCII becomes a display string.
+ * Serializes a dictionary as a header value that parseDictionary accepts. Keys, tokens and integers
+ * must match the grammar. Non-ASCII strings become display strings.
  */
 export function serializeDictionary(members: Iterable<readonly [string, Member]>): string {
   return Array.from(members, ([key, { value, parameters }]) => {
@@ -167,7 +167,7 @@ function parametersText(parameters: ReadonlyMap<string, BareItem>): string {
   return Array.from(parameters, ([key, value]) => `;${key}${withEquals(value)}`).join('')
 }
 
-/** A member or parameter without a value is `true` (RFC 9651 §4.1.2). */
+/** Formats `=value`, which is omitted for `true` (RFC 9651 §4.1.2). */
 function withEquals(value: Member['value']): string {
   if (value === true) return ''
   return `=${isList(value) ? `(${value.map(itemText).join(' ')})` : itemText(value)}`

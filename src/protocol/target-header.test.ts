@@ -4,7 +4,7 @@ import { decodeTargetHeader, encodeTargetHeader, TARGET_HEADER_BYTES_MAX } from 
 
 const bytesOf = (text) => new TextEncoder().encode(text)
 
-test('target header: it is read when it is whole, and leaves the bytes behind it', () => {
+test('target header: is decoded once complete, leaving the bytes that follow it', () => {
   const header = { target: { host: 'fd00::7', port: 22 }, caller: '203.0.113.9 as zoë 100%' }
   const bytes = encodeTargetHeader(header)
   for (let length = 0; length < bytes.length; length++) {
@@ -14,7 +14,7 @@ test('target header: it is read when it is whole, and leaves the bytes behind it
   expect(read).toEqual({ kind: 'header', header, byteLength: bytes.length })
 })
 
-test('target header: no caller changes the target or the end, also of the longest name', () => {
+test('target header: no caller string can alter the target or end the line, even with the longest name', () => {
   const target = { host: `${'a.'.repeat(126)}a`, port: 65_535 }
   fc.assert(
     fc.property(fc.string(), fc.nat(200), (text, times) => {
@@ -26,7 +26,7 @@ test('target header: no caller changes the target or the end, also of the longes
 })
 
 test.each(['GET / HTTP/1.1\r\n', '10.7:22 a\n', 'db:22\n', 'a'.repeat(TARGET_HEADER_BYTES_MAX)])(
-  'target header: other bytes are a violation (%#)',
+  'target header: rejects malformed input (%#)',
   (text) => {
     expect(decodeTargetHeader(bytesOf(text))).toEqual({ kind: 'violation' })
   },

@@ -2,21 +2,22 @@ import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { parseNotice, serializeNotice } from './node-notice.ts'
 import { parseTarget } from './target.ts'
 
-/** The beginning of each stream to a listener with `dials-targets`. */
+/** The header at the start of each stream to a listener with `dials-targets`. */
 export interface TargetHeader {
-  /** As `parseTarget` returns it. */
+  /** The target, normalized by `parseTarget`. */
   readonly target: HostPort
-  /** Who asks, for the agent's log. A long text is cut off. */
+  /** The caller's identity, for the agent's log. Truncated if too long. */
   readonly caller: string
 }
 
-/** The longest target has 259 bytes, the longest caller 1024. */
+/** Enough for the longest target (259 bytes) and the longest caller (1024 bytes). */
 export const TARGET_HEADER_BYTES_MAX = 1_300
 
 const LINE_FEED = 10
 
 /**
- * One line of ASCII, with the caller percent-encoded. The bytes of the connection follow it.
+ * Encodes the header as one ASCII line, with the caller percent-encoded. The connection's bytes
+ * follow it.
  *
  *     10.0.0.7:5432 203.0.113.9 as alice\n
  */
@@ -30,7 +31,7 @@ export type TargetHeaderProgress =
   | { readonly kind: 'header'; readonly header: TargetHeader; readonly byteLength: number }
   | { readonly kind: 'violation' }
 
-/** Reads the header at the start of `bytes`. */
+/** Decodes the header at the start of `bytes`. */
 export function decodeTargetHeader(bytes: Uint8Array): TargetHeaderProgress {
   const end = bytes.subarray(0, TARGET_HEADER_BYTES_MAX).indexOf(LINE_FEED)
   if (end < 0) return { kind: bytes.length < TARGET_HEADER_BYTES_MAX ? 'more' : 'violation' }

@@ -8,7 +8,7 @@ test.each([
   ['[FD00:0::7]:65535', 'fd00::7', 65_535],
   ['[::ffff:10.0.0.7]:22', '10.0.0.7', 22],
   ['[::ffff:a00:7]:22', '10.0.0.7', 22],
-])('parseTarget: %s has one spelling', (text, host, port) => {
+])('parseTarget: normalizes %s', (text, host, port) => {
   expect(parseTarget(text)).toEqual({ host, port })
 })
 
@@ -18,10 +18,10 @@ test.each(
     ['', '.', 'a..b', '*.corp', 'a b', 'a\n', 'a\0', '\u212Aey', '１0.0.0.7', 'a@b', '::1'],
     ['[fe80::1%eth0]', '[10.7]', '[:::]', 'a'.repeat(64), `${'a.'.repeat(127)}a`],
   ].flat(),
-)('parseTarget: %j is no host', (host) => {
+)('parseTarget: rejects the invalid host %j', (host) => {
   expect(parseTarget(`${host}:80`)).toBeUndefined()
 })
 
-test.each(['db', 'db:', 'db:0', 'db:65536', 'db:80\n'])('parseTarget: %j has no port', (text) => {
+test.each(['db', 'db:', 'db:0', 'db:65536', 'db:80\n'])('parseTarget: rejects %j, which has no valid port', (text) => {
   expect(parseTarget(text)).toBeUndefined()
 })

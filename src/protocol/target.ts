@@ -2,15 +2,17 @@ import { type HostPort, parseHostPort } from '../std/host-port.ts'
 import { isHostOrWildcard } from '../std/host-name.ts'
 import { ipBytes, ipText } from '../std/ip-address.ts'
 
-/** The forms of a target, for help and error messages. */
+/** Accepted target formats, for help and error messages. */
 export const TARGET_FORMS = 'host:port, such as 10.0.0.7:5432, [fd00::7]:5432 or db.corp:5432'
 
-/** Resolvers read a name that ends so as an address: `0x7f.1`, `017700000001`, `10.1`. */
+/**
+ * Resolvers treat a name that ends in a number as an IP address: `0x7f.1`, `017700000001`, `10.1`.
+ */
 const ENDS_IN_NUMBER = /(?:^|\.)(?:\d+|0x[0-9a-f]*)$/
 
 /**
- * Reads a target: the host and port in an agent's network that a connection is for. The result is
- * the one spelling that is checked, logged and dialled. Undefined: `text` has none of TARGET_FORMS.
+ * Parses a target, which is a host and port in an agent's network. The result is the canonical form
+ * that is checked, logged and dialled. Returns undefined if `text` matches none of TARGET_FORMS.
  *
  *     DB.corp.:5432 ─▶ db.corp:5432        [::ffff:10.0.0.7]:22 ─▶ 10.0.0.7:22
  */
@@ -22,9 +24,11 @@ export function parseTarget(text: string): HostPort | undefined {
   return host === undefined ? undefined : { host, port: written.port }
 }
 
-/** A host name in lower case and without a trailing dot; undefined if `text` is none. */
+/**
+ * Normalizes a host name to lower case without a trailing dot. Returns undefined if it is invalid.
+ */
 export function parseTargetName(text: string): string | undefined {
-  // Checked before the case changes: the Kelvin sign becomes a k.
+  // Validate before lower-casing, which would turn the Kelvin sign into a `k`.
   if (!/^[\w.-]+$/.test(text)) return undefined
   const name = text.replace(/\.$/, '').toLowerCase()
   return isHostOrWildcard(name) && !ENDS_IN_NUMBER.test(name) ? name : undefined

@@ -1,26 +1,26 @@
 /**
- * The renewal of a token on an open tunnel, for listeners that announce `renews-token`:
+ * Token renewal on an open tunnel, for listeners that announce `renews-token`:
  *
- *     node       101, x-piko-renew-in: 1620000       only if the tunnel ends with its token
- *     listener   a new stream: "Bearer …", FIN       when that many milliseconds have passed
- *     node       {"renew_in_ms":1620000}, FIN        the tunnel has the new token
- *                {}                                  the same, and the token has no end
- *                {"error":"expired token"}           the last response on this tunnel
+ *     node       101, x-piko-renew-in: 1620000       only if the tunnel closes at token expiry
+ *     listener   a new stream: "Bearer …", FIN       after that many milliseconds
+ *     node       {"renew_in_ms":1620000}, FIN        the tunnel now uses the new token
+ *                {}                                  the same, and the token never expires
+ *                {"error":"expired token"}           no more renewals on this tunnel
  *
- * A stream without bytes changes nothing and asks for the time again, because the clocks of two
- * machines drift apart. A listener has one such stream at a time, and pauses between two.
+ * An empty stream changes nothing and only asks for the remaining time, because the two machines'
+ * clocks drift apart. A listener opens one renewal stream at a time, with a pause between them.
  */
 export type RenewalAnswer =
-  /** Infinite: never. */
+  /** `renewInMs` is infinite if the token never needs renewal. */
   { readonly renewInMs: number } | { readonly error: string }
 
-/** The most bytes in each direction of the stream: as many as the head of a handshake may have. */
+/** Maximum bytes in each direction of a renewal stream. Equal to the limit for a handshake head. */
 export const RENEWAL_BYTES_MAX = 16_384
 
-/** The shortest time from the end of one stream to the next. */
+/** Minimum time between the end of one renewal stream and the start of the next. */
 export const RENEWAL_PAUSE_MS = 100
 
-/** The value of RENEW_IN_FIELD; infinite when it is missing or malformed. */
+/** Parses RENEW_IN_HEADER. Returns infinity if it is missing or malformed. */
 export function parseRenewIn(field: unknown): number {
   const isValid = typeof field === 'string' && /^\d{1,15}$/.test(field)
   return isValid ? Number(field) : Number.POSITIVE_INFINITY

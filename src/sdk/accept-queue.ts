@@ -1,23 +1,24 @@
 import type { PikoError } from './connect/piko-error.ts'
 
-/** Something that waits to be accepted, and can be refused. */
+/** A queued item, which is destroyed if it is never accepted. */
 interface Waiting {
   destroy(): void
 }
 
-/** A pending `next` of an iterator. */
+/** A pending `next()` call on an iterator. */
 interface Reader<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void
   readonly reject: (reason: PikoError) => void
 }
 
-/** The usual limit of an operating system for connections that wait at a listening socket. */
+/** Matches a typical operating system's listen backlog. */
 const WAITING_MAX = 1_024
 
 /**
- * Connections that the program has not accepted yet, or readers that wait for one; never both.
+ * A listener's accept backlog. Holds either connections that the application has not accepted yet
+ * or readers waiting for one, never both.
  *
- *     push ──▶ [ waiting ] ──▶ iterate, takeAll        more than WAITING_MAX: destroyed
+ *     push ──▶ [ backlog ] ──▶ iterate, takeAll        beyond BACKLOG_MAX: destroyed
  */
 export class AcceptQueue<T extends Waiting> {
   private readonly waiting: T[] = []
@@ -25,12 +26,12 @@ export class AcceptQueue<T extends Waiting> {
   private iterators = 0
   private end: { readonly reason: PikoError | undefined } | undefined
 
-  /** How many items wait. */
+  /** Number of queued items. */
   get size(): number {
     return this.waiting.length
   }
 
-  /** Whether a loop over the items runs, and therefore learns how they end. */
+  /** True while a loop is iterating over the queue. That loop will see the close reason. */
   get isIterated(): boolean {
     return this.iterators > 0
   }
@@ -42,30 +43,33 @@ export class AcceptQueue<T extends Waiting> {
     else item.destroy()
   }
 
-  /** Removes an item that has ended while it waited. */
+  /** Removes an item that closed while it was queued. */
   remove(item: T): void {
     const index = this.waiting.indexOf(item)
     if (index >= 0) this.waiting.splice(index, 1)
   }
 
-  /** Removes and returns all items that wait. */
+  /** Removes and returns all queued items. */
   takeAll(): T[] {
     return this.waiting.splice(0)
   }
 
-  /** Ends all iterators, with an error if there is a reason, and destroys the items that wait. */
+  /** Destroys the queued items and ends all iterators, with `reason` as their error if given. */
   close(reason?: PikoError): void {
     this.end ??= { reason }
     for (const item of this.waiting.splice(0)) item.destroy()
     this.endReaders(this.end.reason)
   }
 
-  /** Fails the readers that wait now. */
+  /** Rejects the readers that are currently waiting. */
   rejectReaders(reason: PikoError): void {
     this.endReaders(reason)
   }
 
-  /** `obstacle` returns the error of a step when the items go elsewhere. */
+  /**
+   * Returns an iterator. Each `next()` first calls `getError`, and throws its result if there is
+   * one.
+   */
   iterate(obstacle: () => PikoError | undefined): AsyncIterator<T, undefined> {
     this.iterators += 1
     let isOpen = true

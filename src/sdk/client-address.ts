@@ -1,14 +1,14 @@
 const HEAD_END = '\r\n\r\n'
-/** Nodes accept larger heads only if they are configured to. */
+/** Nodes accept larger request heads only if configured to. */
 const HEAD_BYTES_MAX = 64 * 1024
 
 /**
- * Finds the address of the client in the head of a request that a node wrote: the last one in
- * `X-Forwarded-For`, which the node itself adds.
+ * Extracts the client IP from a request head written by a node. It is the last address in
+ * `X-Forwarded-For`, which the node itself appends.
  */
 export class ClientAddressReader {
   private head = ''
-  /** Whether the head has ended; further bytes have no effect. */
+  /** True once the head has ended. Further bytes are ignored. */
   isDone = false
   address: string | undefined
 

@@ -7,25 +7,25 @@ import type { StreamDuplexOptions } from './stream-duplex.ts'
 export interface ConnectionOptions extends StreamDuplexOptions {
   readonly endpoint: string
   readonly id: string
-  /** The other end of the tunnel. */
+  /** The IP address of the tunnel's remote end. */
   readonly tunnelPeer: string | undefined
-  /** Whether the node waits for `confirm` before it passes on bytes of a TCP client. */
+  /** Whether the node waits for `confirm` before it forwards a TCP client's bytes. */
   readonly awaitsConfirmation: boolean
 }
 
 /**
- * A connection that a listener accepted: a request with its response, or a TCP connection. A
- * connection that breaks off emits 'error' before 'close'; a handler for that error is optional.
+ * A connection accepted by a listener: either one HTTP request and its response, or a TCP
+ * connection. An aborted connection emits 'error' before 'close'. Handling that error is optional.
  */
 export class Connection extends StreamDuplex {
-  /** The endpoint that the client named. */
+  /** The endpoint that the client requested. */
   readonly endpoint: string
-  /** Unique among the connections of its listener. For logs. */
+  /** An ID for logging, unique among the listener's connections. */
   readonly id: string
   /**
-   * For a request, the address that connected to the Piko node: the client, or the load balancer in
-   * front of the node. The node itself reports it, so clients cannot forge it. For a TCP
-   * connection, whose client's address the tunnel does not carry, the address of the node.
+   * For an HTTP request, the IP address that connected to the Piko node: the client, or the load
+   * balancer in front of the node. The node reports it, so clients cannot forge it. For a TCP
+   * connection it is the node's address, because the tunnel does not carry the client's.
    */
   remoteAddress: string | undefined
   private request: ClientAddressReader | undefined
@@ -36,17 +36,17 @@ export class Connection extends StreamDuplex {
     this.endpoint = options.endpoint
     this.id = options.id
     this.remoteAddress = options.tunnelPeer
-    // Bytes before the confirmation were written by the node: the head of a request.
+    // Any bytes that arrive before the confirmation are a request head written by the node.
     if (options.awaitsConfirmation) this.request = new ClientAddressReader()
     setImmediate(() => {
       if (stream.receivedBytes === 0) this.request = undefined
       stream.confirm()
     })
-    // An 'error' without a handler ends the process, and any client can break off its connection.
+    // An unhandled 'error' would crash the process, and any client can abort its connection.
     this.on('error', () => {})
   }
 
-  /** 'IPv4' or 'IPv6', as of `remoteAddress`. */
+  /** The address family of `remoteAddress`: 'IPv4' or 'IPv6'. */
   get remoteFamily(): string | undefined {
     const family = isIP(this.remoteAddress ?? '')
     return family === 0 ? undefined : `IPv${family}`

@@ -7,19 +7,19 @@ import type { ConnectTarget } from './connect/connect.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { dialUrl } from './connect/piko-url.ts'
 
-/** Where a connection leads, and how it reaches Piko. */
+/** The destination of a dial, and the settings for connecting to Piko. */
 export interface DialPlan extends ConnectTarget {
-  /** The server's proxy port, `http://localhost:8000`; its path is kept. */
+  /** URL of the server's proxy port, such as `http://localhost:8000`. Its path is preserved. */
   readonly url: string
   readonly endpointId: string
-  /** The host and port in the network that the endpoint stands for. */
+  /** The host and port to connect to, if the endpoint is a network. */
   readonly target?: HostPort | undefined
 }
 
 /**
- * Opens a TCP connection to an endpoint, for `dial` and `piko forward`. The two directions end
- * separately if the server supports half-close; with the Go Piko, both end together. Rejects
- * with a PikoError.
+ * Opens a TCP connection to an endpoint, for `dial` and `piko forward`. Each direction closes
+ * independently if the server supports half-close, which the Go Piko does not. Rejects with a
+ * PikoError.
  */
 export async function dialStream(
   { url, endpointId, target, ...way }: DialPlan,
@@ -41,7 +41,7 @@ export async function dialStream(
   throw new PikoError('rejected', 'the node has ignored the target: upgrade it')
 }
 
-/** Reads the option `target`. Throws a PikoError when it is malformed. */
+/** Parses the `target` option. Throws a PikoError if it is malformed. */
 export function readTarget(option: string | undefined): HostPort | undefined {
   if (option === undefined) return undefined
   const target = parseTarget(option)

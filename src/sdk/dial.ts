@@ -11,9 +11,10 @@ import { StreamDuplex } from './stream-duplex.ts'
 const DEFAULT_URL = 'http://localhost:8000'
 
 /**
- * Opens a TCP connection to `endpoint`, as `net.connect` does to a host. With `allowHalfOpen` the
- * two directions end separately; a server of the Go Piko ends both together. Rejects with a
- * PikoError: `no-upstream` if the endpoint has no upstream, `unauthorized`, …
+ * Opens a TCP connection to `endpoint`, much like `net.connect` does to a host. With
+ * `allowHalfOpen`, each direction closes independently, except through a Go Piko server, which
+ * closes both together. Rejects with a PikoError, for example `unauthorized`, or `no-upstream` if
+ * the endpoint has no upstream.
  *
  *     const connection = await dial('my-redis', { url: 'https://piko.example.com:8000' })
  *     connection.write('PING\r\n')
@@ -51,7 +52,8 @@ export async function dial(
 }
 
 /**
- * A connection to an endpoint: a `Duplex` with the methods of a `net.Socket` that clients call.
+ * A connection to an endpoint. It is a `Duplex` with the `net.Socket` methods that client libraries
+ * commonly call.
  */
 export class DialledConnection extends StreamDuplex {
   /** @internal */
@@ -59,7 +61,7 @@ export class DialledConnection extends StreamDuplex {
     super(stream, { allowHalfOpen })
   }
 
-  /** Emits 'connect', which database clients wait for; the connection is open already. */
+  /** Emits 'connect', which database clients wait for. The connection is already open. */
   connect(): this {
     process.nextTick(() => this.emit('connect'))
     return this

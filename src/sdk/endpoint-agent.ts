@@ -7,7 +7,7 @@ import { endpointOf } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'
 
 /**
- * An agent of `node:http` whose requests reach endpoints through Piko:
+ * An `http.Agent` that sends requests to endpoints through Piko:
  *
  *     http.get('http://my-endpoint/path', { agent: new EndpointAgent({ url }) })
  *
@@ -28,7 +28,7 @@ export class EndpointAgent extends Agent {
     const endpoint = endpointOf(host ?? hostname ?? '', this.dialOptions)
     dial(endpoint, this.dialOptions).then(
       (socket) => created?.(null, socket),
-      // Node's types require a connection beside an error; its code reads the error only.
+      // Node's types require a connection along with the error, but Node reads only the error.
       (error: unknown) => created?.(toError(error), undefined as unknown as Duplex),
     )
     return undefined

@@ -5,15 +5,15 @@ import { endpointOf } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'
 import { PikoError } from './connect/piko-error.ts'
 
-/** The function by which undici opens connections. */
+/** A connector function, which undici uses to open connections. */
 export type EndpointConnector = (
   target: { readonly hostname: string; readonly protocol: string },
   connected: (...outcome: [null, Socket] | [Error, null]) => void,
 ) => void
 
 /**
- * Lets `fetch` of undici reach endpoints through Piko. `pipelining: 0` is necessary: without it,
- * undici sends further requests on a connection that an agent closes after the first response.
+ * Returns a connector that lets undici's `fetch` reach endpoints through Piko. `pipelining: 0` is
+ * required. Without it, undici reuses a connection that the agent closes after the first response.
  *
  *     const dispatcher = new Agent({ connect: endpointConnector({ url }), pipelining: 0 })
  *     await fetch('http://my-endpoint/path', { dispatcher })

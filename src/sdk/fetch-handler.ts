@@ -7,32 +7,32 @@ import { callProgram } from './program-call.ts'
 import { describeRequest } from './request-facts.ts'
 import type { RequestFacts } from './request-facts.ts'
 
-/** The facts that a handler receives beside the request. */
+/** The request metadata that a fetch handler receives as its second argument. */
 export interface HandlerFacts extends RequestFacts {
-  /** The request and the response of `node:http`, which helpers of frameworks read. */
+  /** The underlying `node:http` request and response, which some framework helpers need. */
   readonly incoming: IncomingMessage
   readonly outgoing: ServerResponse
 }
 
 /**
- * Responds to one request. `request.signal` is aborted when the client leaves before it has the
- * whole response. Both bodies stream with back-pressure.
+ * Handles one request. `request.signal` is aborted if the client disconnects before it has received
+ * the whole response. Both bodies are streamed with backpressure.
  *
- * Inside a handler, `facts` are `HandlerFacts`. A program that calls a handler itself, as a test
- * does, may pass `RequestFacts`; the handler then finds no `incoming` and `outgoing`. The type
- * parameter makes this difference, and programs never name it.
+ * Inside a handler, `facts` has the type `HandlerFacts`. Code that calls a handler directly, such
+ * as a test, may pass just `RequestFacts`, in which case `incoming` and `outgoing` are missing. The
+ * type parameter exists only to allow this, so never specify it.
  */
-// A handler sees the constraint of `Side`: the first branch. A call gets `any`: both branches.
+// An implementation sees `Side`'s constraint (first branch). A caller gets `any` (both branches).
 // oxlint-disable-next-line no-explicit-any, no-unnecessary-type-parameters -- see above
 export type FetchHandler = <Side extends 'handler' = any>(
   request: Request,
   facts: Side extends 'handler' ? HandlerFacts : RequestFacts,
 ) => Response | Promise<Response>
 
-/** Receives the error of a handler, or of the body of its response. */
+/** Called with an error thrown by a handler or by its response body. */
 export type ErrorHandler = (error: unknown, request: Request) => void
 
-/** A request, its response, and the signal that the client left before it had the response. */
+/** A request, its response, and a signal that aborts if the client disconnects early. */
 interface Exchange {
   readonly incoming: IncomingMessage
   readonly outgoing: ServerResponse
@@ -40,9 +40,9 @@ interface Exchange {
 }
 
 /**
- * Turns a fetch handler into a listener for `http.createServer`. A handler that fails causes a 500,
- * and a body that fails breaks the response off. A request that `fetch` cannot represent gets a 400
- * without a call of the handler.
+ * Adapts a fetch handler to a request listener for `http.createServer`. If the handler throws, the
+ * client gets a 500. If the body fails, the response is aborted. A request that `fetch` cannot
+ * represent gets a 400 without reaching the handler.
  */
 export function requestListener(handler: FetchHandler, onError: ErrorHandler): RequestListener {
   return (incoming, outgoing) => {
@@ -58,7 +58,7 @@ export function requestListener(handler: FetchHandler, onError: ErrorHandler): R
       return
     }
     respond(handler, request, { incoming, outgoing, gone }).catch((error: unknown) => {
-      // Errors after the client has left are its consequence, not faults of the handler.
+      // Errors after a disconnect are caused by the disconnect, not by a bug in the handler.
       if (gone.aborted) return
       callProgram(() => onError(error, request))
       if (outgoing.headersSent) outgoing.destroy(toError(error))
@@ -89,7 +89,10 @@ async function respond(handler: FetchHandler, request: Request, exchange: Exchan
   await sendBody(response.body, length, exchange)
 }
 
-/** The objects of `node:http` are not enumerable, so that programs can send the facts as JSON. */
+/**
+ * Builds the handler's metadata. The `node:http` objects are non-enumerable, so that it can be
+ * serialized as JSON.
+ */
 function handlerFacts({ incoming, outgoing }: Exchange): HandlerFacts {
   return Object.defineProperties(describeRequest(incoming) as HandlerFacts, {
     incoming: { value: incoming },
@@ -103,8 +106,8 @@ function contentLength(fields: readonly string[]): number | undefined {
 }
 
 /**
- * Sends a body as fast as the client reads it. Rejects when its source fails, and when its length
- * is not `length`, so that the response breaks off instead of looking complete.
+ * Streams a body with backpressure. Rejects if the source fails or its size differs from `length`,
+ * so that the response is aborted instead of appearing complete.
  */
 async function sendBody(
   body: ReadableStream<Uint8Array>,
@@ -127,12 +130,12 @@ async function sendBody(
     if (!outgoing.write(value)) await once(outgoing, 'drain', { signal: gone })
   }
   if (length !== undefined && sent < length) {
-    throw new Error(`the body ends at ${sent} bytes, its Content-Length is ${length}`)
+    throw new Error(`the body ended after ${sent} bytes, but its Content-Length is ${length}`)
   }
   outgoing.end()
 }
 
-/** Undefined for requests that `fetch` cannot represent: TRACE, a Host that a URL cannot have. */
+/** Returns undefined if `fetch` cannot represent the request, such as TRACE or an invalid Host. */
 function tryRequest(incoming: IncomingMessage, signal: AbortSignal): Request | undefined {
   try {
     return requestOf(incoming, signal)
@@ -154,20 +157,21 @@ function requestOf(incoming: IncomingMessage, signal: AbortSignal): Request {
     init.body = Readable.toWeb(incoming) as ReadableStream
     init.duplex = 'half'
   }
-  // A target in absolute form contains the host (RFC 9112 §3.2.2).
+  // An absolute-form request target already includes the host (RFC 9112 §3.2.2).
   return new Request(new URL(url.startsWith('/') ? `${origin}${url}` : url, origin), init)
 }
 
-/** The content codings that `fetch` decodes; with any other coding in the list it decodes none. */
+/** The content codings that `fetch` decodes. If any other coding is listed, it decodes none. */
 const DECODED_BY_FETCH = new Set(['gzip', 'x-gzip', 'deflate', 'br'])
-// Since undici 7, where Node's zlib has it.
+// undici 7 and later decode zstd if Node's zlib supports it.
 if (Number.parseInt(process.versions['undici'] ?? '', 10) >= 7 && 'createZstdDecompress' in zlib) {
   DECODED_BY_FETCH.add('zstd')
 }
 
 /**
- * Whether `fetch` has decoded the body. Such a response has a type other than `default`, and its
- * fields still describe the encoded body (Fetch standard, HTTP-network fetch, "content codings").
+ * Returns true if `fetch` has decoded the body. Such a response has a type other than `default`,
+ * and its headers still describe the encoded body (Fetch standard, HTTP-network fetch, "content
+ * codings").
  */
 function isDecoded({ type, body, headers }: Response): boolean {
   const encoding = headers.get('content-encoding')
@@ -175,9 +179,7 @@ function isDecoded({ type, body, headers }: Response): boolean {
   return encoding.split(',').every((coding) => DECODED_BY_FETCH.has(coding.trim().toLowerCase()))
 }
 
-/**
- * The fields in the raw form of node:http, so that each cookie keeps its own field (RFC 6265 §3).
- */
+/** Converts the headers to node:http's raw format, with one Set-Cookie per cookie (RFC 6265 §3). */
 function headerList(response: Response): string[] {
   const { headers } = response
   const list: string[] = []

@@ -8,25 +8,26 @@ import { programLogger } from './program-logger.ts'
 
 const DEFAULT_URL = 'http://localhost:8000'
 
-/** Options of `forwardPort`. */
+/** Options for `forwardPort`. */
 export interface ForwardPortOptions extends Omit<DialOptions, 'allowHalfOpen'> {
-  /** The local port. Default: 0, any free port. */
+  /** The local port to listen on. Default: 0, which picks a free port. */
   readonly port?: number | undefined
-  /** The local address. Default: 127.0.0.1, which other machines cannot reach. */
+  /** The local address to listen on. Default: 127.0.0.1, which other machines cannot reach. */
   readonly host?: string | undefined
 }
 
-/** An open local port that leads to an endpoint. */
+/** An open local port that forwards connections to an endpoint. */
 export interface LocalPort extends AsyncDisposable {
   readonly host: string
   readonly port: number
-  /** Closes the port and breaks off its connections. */
+  /** Closes the port and aborts its connections. */
   close(): Promise<void>
 }
 
 /**
- * Opens a local port that leads to a TCP endpoint, for clients that open their own sockets. Each
- * connection to the port is dialled through Piko; if that fails, it is reset and the log says why.
+ * Opens a local port that forwards to a TCP endpoint, for client libraries that open their own
+ * sockets. Each connection to the port is dialled through Piko. If the dial fails, the connection
+ * is reset and the reason is logged.
  *
  *     const { host, port } = await forwardPort('my-redis')
  *     const redis = createClient({ socket: { host, port } })

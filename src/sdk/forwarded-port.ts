@@ -12,30 +12,32 @@ import type { DialPlan } from './dial-stream.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { shownUrl } from './connect/piko-url.ts'
 
-/** How long a connection is silent before TCP probes whether the client still exists. */
+/** Idle time before TCP keep-alive probes start. */
 const KEEP_ALIVE_MS = 15_000
 
-/** The target that the client of a proxy has asked for, and the ways to answer it. */
+/** A proxy client's requested target, with callbacks that send the reply. */
 export interface ProxyRequest {
   readonly target: HostPort
   opened(): void
-  /** Closes the connection. */
+  /** Sends an error reply and closes the connection. */
   refused(error: unknown): void
 }
 
 export interface ForwardedPortOptions {
   readonly address: HostPort
   readonly plan: DialPlan
-  /** Makes the port a proxy: each client names its target. Undefined: it was refused. */
+  /**
+   * Makes the port a proxy, where each client picks its target. Resolves to undefined on rejection.
+   */
   readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
-  /** Fields for the log of a refusal: what the operator can do about it. */
+  /** Returns log fields that tell the operator how to fix a rejected dial. */
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
   readonly logger: ClientLogger | undefined
 }
 
 /**
- * A local port that leads to an endpoint: each connection to it opens a connection through Piko.
- * When that fails, the local connection is reset and the log contains the reason.
+ * A local port that forwards each connection to an endpoint through Piko. If the dial fails, the
+ * local connection is reset and the reason is logged.
  */
 export class ForwardedPort {
   private readonly options: ForwardedPortOptions
@@ -45,7 +47,7 @@ export class ForwardedPort {
   constructor(options: ForwardedPortOptions) {
     this.options = options
     this.server = createServer(
-      // Reads begin when the connection through Piko is open.
+      // Do not read until the connection through Piko is open.
       { allowHalfOpen: true, noDelay: true, pauseOnConnect: true },
       (socket) => void this.carry(socket),
     )
@@ -64,7 +66,7 @@ export class ForwardedPort {
     return bound
   }
 
-  /** Closes the port and cuts its connections. */
+  /** Closes the port and aborts its connections. */
   async close(): Promise<void> {
     if (!this.server.listening) return
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()))
@@ -94,7 +96,7 @@ export class ForwardedPort {
       const stream = await dialStream({ ...plan, target }, closed.signal)
       request?.opened()
       void new Splice(stream, socket, () => logger?.debug('connection closed', about))
-      // The client of a proxy may have ended its side right after its request.
+      // A proxy client may have half-closed right after sending its request.
       if (socket.readableEnded) stream.end()
       socket.resume()
       logger?.debug('connection opened', about)

@@ -11,35 +11,40 @@ import type { ClientLogger } from './connect/connect-options.ts'
 import { PikoError } from './connect/piko-error.ts'
 import type { ForwardedService } from './service-forward.ts'
 
-/** Changes to the headers of requests or of responses. */
+/** Rules for rewriting request or response headers. */
 export interface HeaderOptions {
-  /** Values by name. They replace the headers of those names. */
+  /** Headers to set, by name. They replace existing headers of the same name. */
   readonly set?: Readonly<Record<string, string>> | undefined
-  /** Paths of files that hold the values, by header name. A file may change at any time. */
+  /**
+   * Headers to set from files: maps a header name to a file path. The file may change at any time.
+   */
   readonly setFromFile?: Readonly<Record<string, string>> | undefined
   /** Names of headers to remove. */
   readonly remove?: readonly string[] | undefined
 }
 
-/** Options of `forward` for a service that speaks HTTP/1.1. */
+/** Options for `forward` that apply to an HTTP/1.1 service. */
 export interface HttpForwardOptions {
   /**
-   * The Host that the service gets. `preserve`, the default: that of the client. `rewrite`: the
-   * address of the service; redirects to it are mapped back. Any other value is sent as it is.
+   * The Host header sent to the service. `preserve`, the default, keeps the client's. `rewrite`
+   * uses the service's address, and maps redirects to that address back. Any other value is sent as
+   * is.
    */
   readonly hostHeader?: string | undefined
-  /** Changes to requests. */
+  /** Rewrites the headers of requests to the service. */
   readonly requestHeaders?: HeaderOptions | undefined
-  /** Changes to responses. */
+  /** Rewrites the headers of responses from the service. */
   readonly responseHeaders?: HeaderOptions | undefined
   /**
-   * A path that the service is asked for every 10 s. While the response has no status from 200 to
-   * 399, requests go to other listeners, or get a 502.
+   * Enables a health check that requests `path` from the service every 10 s. While the response
+   * status is not between 200 and 399, requests go to other listeners or get a 502.
    */
   readonly health?: { readonly path: string } | undefined
 }
 
-/** The service with what the options ask for. Throws a PikoError when one is invalid. */
+/**
+ * Adds header rewriting and a health check to a service. Throws a PikoError for an invalid option.
+ */
 export function withHttpOptions(
   service: ForwardedService,
   options: HttpForwardOptions,

@@ -1,4 +1,4 @@
-/** The SDK, for programs that serve endpoints or connect to them. */
+/** The Piko SDK, for applications that serve endpoints or connect to them. */
 export { Connection } from './connection.ts'
 export type {
   ClientLogger,

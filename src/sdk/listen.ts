@@ -44,24 +44,24 @@ const FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 
 const BACKOFF_MAX_MS = DAY_MS
 
-/** Shared by the tunnels of all listeners of a process: one timer, and memory to send from. */
+/** The timer and send buffers shared by all tunnels in the process. */
 const MUX_SHARED = new MuxShared()
 const DIALS = new DialQueue()
 
-/** Options of `forward`. */
+/** Options for `forward`. */
 export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
   /**
-   * Certificates for a service at an https URL: the trusted authorities, and the program's own
-   * certificate. Default: the authorities that Node and the system trust.
+   * TLS settings for a service with an https URL: the trusted CAs and a client certificate.
+   * Default: the CAs that Node and the system trust.
    */
   readonly serviceTls?: ClientTlsOptions | undefined
 }
 
 /**
- * Registers this program as an upstream of `endpoint` and accepts its requests and connections.
- * Resolves when a server has accepted it, and retries failed attempts until then, until
- * `options.signal` aborts or `options.startTimeoutMs` has passed. Rejects with a PikoError that is
- * not retryable: an invalid option, a refused token, a URL of another port.
+ * Registers this application as an upstream of `endpoint`, and accepts the endpoint's requests and
+ * connections. Resolves once a server has accepted the listener. Failed attempts are retried until
+ * `options.signal` aborts or `options.startTimeoutMs` elapses. Rejects with a PikoError on errors
+ * that are not retryable, such as an invalid option, a rejected token or a URL for the wrong port.
  *
  *     const listener = await listen('my-endpoint', { url: 'https://piko.example.com:8001' })
  *     listener.on('connection', (connection) => connection.pipe(connection))
@@ -71,9 +71,9 @@ export async function listen(endpoint: string, options: ListenOptions = {}): Pro
 }
 
 /**
- * Registers `endpoint` and forwards its requests and connections to a TCP service: a port of this
- * machine, `host:port`, an http or https URL, or the path of a Unix socket. Resolves and rejects as
- * `listen` does.
+ * Registers `endpoint` and forwards its requests and connections to a TCP service, given as a local
+ * port, `host:port`, an http or https URL, or a Unix socket path. Resolves and rejects like
+ * `listen`.
  *
  *     await forward('my-endpoint', 8080)
  */
@@ -83,12 +83,12 @@ export async function forward(
   options: ForwardOptions = {},
 ): Promise<Listener> {
   const about = { endpointId: endpoint, logger: programLogger(options.logger) }
-  // Before the listener exists, so that an invalid address leaves nothing open.
+  // Validate before creating the listener, so that an invalid address leaves nothing open.
   const forwarded = withHttpOptions(parseService(service, options.serviceTls), options, about)
   return open(endpoint, options, (listener) => void listener.forwardToService(forwarded))
 }
 
-/** `prepare` runs before the first connection can arrive. */
+/** Opens a listener. `prepare` runs before the first connection can arrive. */
 async function open(
   endpoint: string,
   options: ListenOptions,
@@ -166,10 +166,10 @@ function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOpt
   }
 }
 
-/** How many tunnels to hold, by either name of the option. */
+/** Returns the number of tunnels to open, from `tunnels` or its deprecated alias. */
 function tunnelCount({ tunnels, connections }: ListenOptions): number {
   if (tunnels !== undefined && connections !== undefined && tunnels !== connections) {
-    const text = 'tunnels and connections are two names of one option: set tunnels only'
+    const text = 'connections is an alias for tunnels: set tunnels only'
     throw new PikoError('invalid-option', text)
   }
   const count = tunnels ?? connections ?? DEFAULT_TUNNELS
@@ -190,12 +190,12 @@ function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOpti
   if (minMs > 0 && maxMs >= minMs) {
     return { ...RECONNECT_BACKOFF, minMs, maxMs: Math.min(maxMs, BACKOFF_MAX_MS) }
   }
-  throw new PikoError('invalid-option', 'backoff: minMs must be above 0, maxMs not below minMs')
+  throw new PikoError('invalid-option', 'backoff: minMs must be above 0, and maxMs must be at least minMs')
 }
 
 function readHosts(hosts: readonly string[] = []): readonly string[] {
   if (hosts.length > CLAIMED_HOSTS_MAX) {
-    throw new PikoError('invalid-option', `hosts: are more than ${CLAIMED_HOSTS_MAX}`)
+    throw new PikoError('invalid-option', `hosts: must have at most ${CLAIMED_HOSTS_MAX} entries`)
   }
   return hosts.map((host) => {
     const read = parseHostPattern(host)
@@ -207,7 +207,7 @@ function readHosts(hosts: readonly string[] = []): readonly string[] {
 function readAffinity(affinity: ListenOptions['affinity'] = 'none'): AffinityMode {
   const mode = parseAffinityMode(affinity)
   if (mode !== undefined) return mode
-  throw new PikoError('invalid-option', `affinity: ${affinity} is none of ${AFFINITY_MODES}`)
+  throw new PikoError('invalid-option', `affinity: ${affinity} is not one of ${AFFINITY_MODES}`)
 }
 
 function readShare(options: ListenOptions): ListenerShare {
@@ -223,7 +223,7 @@ function readShare(options: ListenOptions): ListenerShare {
 function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, string> {
   const entries = Object.entries(labels)
   if (entries.length > LABELS_MAX) {
-    throw new PikoError('invalid-option', `labels: are more than ${LABELS_MAX}`)
+    throw new PikoError('invalid-option', `labels: must have at most ${LABELS_MAX} entries`)
   }
   const malformed = entries.find(([key, value]) => !isLabel(key, value))
   if (malformed === undefined) return new Map(entries)

@@ -14,43 +14,49 @@ import { type ForwardedService, parseService, ServiceForward } from './service-f
 import { TunnelGroup } from './tunnels/tunnel-group.ts'
 import type { TunnelGroupOptions, TunnelGroupHandler } from './tunnels/tunnel-group.ts'
 
-/** The events of a listener, with their arguments. */
+/** The events that a listener emits, and their arguments. */
 export interface ListenerEvents {
-  /** A request or a TCP connection arrived. */
+  /** Emitted when an HTTP request or a TCP connection arrives. */
   connection: [connection: Connection]
   /**
-   * The endpoint is registered again after 'reconnecting'. `onStatus` reports the first time, too.
+   * Emitted when the endpoint is registered again after 'reconnecting'. Use `onStatus` to observe
+   * the first registration too.
    */
   connected: []
-  /** The listener has no tunnel; the next attempt to connect follows after `retryMs`. */
+  /** Emitted when the listener has no tunnel. It tries to connect again after `retryMs`. */
   reconnecting: [reason: PikoError, retryMs: number]
-  /** A node stops, or spreads its tunnels. Open connections continue while the listener moves. */
+  /**
+   * Emitted when a node is shutting down or rebalancing its tunnels. Open connections continue
+   * while the listener reconnects.
+   */
   draining: []
   /**
-   * A node refused the token of a tunnel; other tunnels may still be open. A listener with a token
-   * function that was connected before retries.
+   * Emitted when a node rejects a tunnel's token. Other tunnels may still be open. The listener
+   * retries if it has a token function and has been connected before.
    */
   unauthorized: [reason: PikoError]
-  /** The server refused the listener for good, and the listener stops. */
+  /** Emitted when the server permanently rejects the listener, which then closes. */
   error: [error: PikoError]
-  /** No more connections arrive. The last event. */
+  /** Emitted last, when the listener has closed and no more connections will arrive. */
   close: []
 }
 
-/** A server that accepts connections by its event 'connection': `http.Server`, `net.Server`. */
+/**
+ * A server that accepts connections via a 'connection' event, like `http.Server` or `net.Server`.
+ */
 export interface ConnectionServer {
   emit(event: 'connection', connection: Duplex): boolean
 }
 
-/** A server that takes HTTP/2 connections without a port, as `@grpc/grpc-js` makes one. */
+/** Injects HTTP/2 connections into a server without a port, as provided by `@grpc/grpc-js`. */
 export interface ConnectionInjector {
   injectConnection(connection: Duplex): void
 }
 
-/** How a listener closes. */
+/** Options for `Listener.close`. */
 export interface CloseOptions {
   /**
-   * How long open connections may take to end, in milliseconds; then they are broken off. Default:
+   * How long to wait for open connections to finish before aborting them, in milliseconds. Default:
    * no limit.
    */
   readonly timeoutMs?: number | undefined
@@ -62,27 +68,28 @@ export interface ListenerOptions {
   readonly allowHalfOpen: boolean
   readonly onStatus: ListenOptions['onStatus']
   readonly ready: ListenOptions['ready']
-  /** Hears once whether the listener could be opened. */
+  /** Called once, when the listener has opened or has been rejected. */
   readonly opened: (refusal: PikoError | undefined) => void
 }
 
-/** How long a connection waits for the program until a warning says so. */
+/** How long a connection may go unhandled before a warning is logged. */
 const UNUSED_WARNING_MS = 5_000
 
 /**
- * Accepts the requests and connections of one endpoint, and reconnects by itself. Connections wait
- * until the program handles 'connection' or iterates over the listener.
+ * Accepts the requests and connections of one endpoint, and reconnects automatically. Connections
+ * are queued until the application adds a 'connection' handler or iterates over the listener.
  *
  *     for await (const connection of listener) connection.pipe(connection)
  *
- * An exception in a handler surfaces as an uncaught exception, and does not affect the listener.
+ * An exception thrown by a handler surfaces as an uncaught exception and does not affect the
+ * listener.
  */
 export class Listener
   extends EventEmitter<ListenerEvents>
   implements AsyncIterable<Connection>, AsyncDisposable
 {
   readonly endpoint: string
-  /** Resolves when the listener has closed, for whatever reason. */
+  /** Resolves when the listener has closed, for any reason. */
   readonly closed: Promise<void>
   private readonly options: ListenerOptions
   private readonly tunnel: TunnelGroup
@@ -96,7 +103,7 @@ export class Listener
   private isClosed = false
   private resolveClosed = (): void => {}
 
-  /** @internal Connects at once. Throws a PikoError when an option is invalid. */
+  /** @internal Starts connecting immediately. Throws a PikoError if an option is invalid. */
   constructor(options: ListenerOptions) {
     super()
     this.options = options
@@ -109,17 +116,17 @@ export class Listener
     this.tunnel.start()
   }
 
-  /** Whether the endpoint is registered now. */
+  /** Whether the endpoint is currently registered. */
   get connected(): boolean {
     return this.tunnel.isConnected
   }
 
-  /** The ids of the nodes that the listener is connected to. */
+  /** The IDs of the nodes that the listener is connected to. */
   get nodes(): readonly string[] {
     return this.tunnel.nodes
   }
 
-  /** The URL of the endpoint for clients; undefined if the nodes have no `proxy.public_url`. */
+  /** The endpoint's public URL, or undefined if the nodes do not set `proxy.public_url`. */
   get url(): string | undefined {
     return this.tunnel.publicUrl
   }
@@ -129,23 +136,22 @@ export class Listener
     return this.connections.size + (this.service?.size ?? 0)
   }
 
-  /** Has no effect: a listener connects as soon as `listen` has created it. */
+  /** Has no effect. A listener connects as soon as `listen` creates it. */
   start(): this {
     return this
   }
 
   /**
-   * Accepts no more connections; open connections continue. Resolves when the last one has ended.
-   * New requests go to other listeners of the endpoint.
+   * Stops accepting connections, and resolves once all open connections have closed. New requests
+   * go to the endpoint's other listeners.
    */
   close(): Promise<void>
   /**
-   * Closes the listener, and breaks off the connections that are still open after
-   * `options.timeoutMs`.
+   * Closes the listener, and aborts any connections that are still open after `options.timeoutMs`.
    */
   close(options?: CloseOptions): Promise<void>
   async close(options?: CloseOptions | null): Promise<void> {
-    // As a callback, `close` gets any value: null, the name of a signal.
+    // When used as a callback, `close` may receive any value, such as null or a signal name.
     const timeoutMs = options?.timeoutMs
     this.closing ??= this.leave()
     if (timeoutMs === undefined) return this.closing
@@ -154,7 +160,7 @@ export class Listener
     clearTimeout(timer)
   }
 
-  /** Accepts no more connections, and breaks off the open ones. */
+  /** Stops accepting connections and aborts the open ones. */
   async shutdown(): Promise<void> {
     const closing = this.close()
     for (const connection of this.connections) connection.destroy()
@@ -168,22 +174,22 @@ export class Listener
     return this.close()
   }
 
-  /** Keeps the process alive while the listener is open, which is the default. */
+  /** Keeps the process alive while the listener is open. This is the default. */
   ref(): this {
     this.tunnel.keepAlive(true)
     return this
   }
 
-  /** Lets the process end although the listener is open. */
+  /** Allows the process to exit even while the listener is open. */
   unref(): this {
     this.tunnel.keepAlive(false)
     return this
   }
 
   /**
-   * Passes every connection to a server, which needs no port:
-   * `listener.serve(http.createServer(app))`. It may also be a server of `http2.createServer`, or a
-   * connection injector of a gRPC server.
+   * Hands every connection to a server, which does not need to listen on a port:
+   * `listener.serve(http.createServer(app))`. Also accepts a server from `http2.createServer`, or a
+   * gRPC server's connection injector.
    */
   serve(server: ConnectionServer | ConnectionInjector): this {
     const http1 = http1ServerOf(server)
@@ -193,13 +199,15 @@ export class Listener
   }
 
   /**
-   * Forwards every connection to a TCP service: a port of this machine, `host:port`,
-   * `http://host:port`, `https://host:port` for one that speaks TLS, or the path of a Unix socket.
-   * `tls` names the authorities of its certificate, if Node and the system do not trust them. Each
-   * direction ends separately. If the service cannot be reached, the log says why and the
-   * connection goes to another listener of the endpoint, if there is one. Call this method directly
-   * after `listen`, or use `forward`: connections that this listener has accepted already are reset
-   * instead. Throws a PikoError when `address` is invalid.
+   * Forwards every connection to a TCP service, given as a local port, `host:port`,
+   * `http://host:port`, `https://host:port` for TLS, or a Unix socket path. Use `tls` to specify
+   * CAs that Node and the system do not trust. Each direction closes independently.
+   *
+   * If the service is unreachable, the reason is logged and the connection goes to another listener
+   * of the endpoint, if there is one. Connections that this listener accepted before the call are
+   * reset instead, so call this method right after `listen`, or use `forward`.
+   *
+   * Throws a PikoError if `address` is invalid.
    */
   forwardTo(address: string | number | URL, tls?: ClientTlsOptions): this {
     return this.forwardToService(parseService(address, tls))
@@ -217,8 +225,8 @@ export class Listener
   }
 
   /**
-   * The connections as they arrive; ends with `close`, and throws when the server has refused the
-   * listener for good, or when the connections go to a handler of 'connection'.
+   * Yields connections as they arrive, until the listener closes. Throws if the server permanently
+   * rejects the listener, or if a 'connection' handler is consuming the connections.
    */
   [Symbol.asyncIterator](): AsyncIterator<Connection, undefined> {
     return this.queue.iterate(() => this.otherConsumer())
@@ -275,19 +283,19 @@ export class Listener
     } else if (!callProgram(() => this.emit('connection', connection))) connection.destroy()
   }
 
-  /** Warns once that connections wait: a program that forgot to handle them looks like a hang. */
+  /** Warns once about unhandled connections, which would otherwise look like a hang. */
   private startUnusedTimer(): NodeJS.Timeout {
     const check = (): void => {
       if (this.queue.size === 0) this.unusedTimer = undefined
       else {
-        const text = "connections wait: handle 'connection', iterate, or call serve or forwardTo"
+        const text = "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
         warn(this.options.logger, text, { 'endpoint-id': this.endpoint, waiting: this.queue.size })
       }
     }
     return setTimeout(check, UNUSED_WARNING_MS).unref()
   }
 
-  /** Emits the connections that waited for a handler of 'connection'. */
+  /** Emits the connections that were queued before a 'connection' handler was added. */
   private emitWaiting(): void {
     const obstacle = this.otherConsumer()
     if (obstacle === undefined) return
@@ -295,7 +303,7 @@ export class Listener
     for (const connection of this.queue.takeAll()) this.deliver(connection)
   }
 
-  /** The error of a loop whose connections go elsewhere. */
+  /** Returns the error for an iterator if something else is consuming the connections. */
   private otherConsumer(): PikoError | undefined {
     const isTaken = this.listenerCount('connection') > 0 || this.service !== undefined
     return isTaken ? new PikoError('connections-taken') : undefined
@@ -304,7 +312,7 @@ export class Listener
   private failed(reason: PikoError): void {
     const { isIterated } = this.queue
     this.queue.close(reason)
-    // `listen` rejects with the error, and a loop throws it at its next step.
+    // No 'error' event is needed if `listen` rejects with the error or an iterator throws it.
     const isHeard = !this.hasOpened || (isIterated && this.listenerCount('error') === 0)
     this.opened(reason)
     if (!isHeard) callProgram(() => this.emit('error', reason))
@@ -333,19 +341,19 @@ export class Listener
   }
 }
 
-/** Calls `act` in the next tick after the program has added a handler of the event. */
+/** Calls `callback` on the next tick whenever the application adds a handler for `event`. */
 function onHandlerAdded(emitter: EventEmitter, event: string, act: () => void): void {
   emitter.on('newListener', (name) => {
     if (name === event) process.nextTick(act)
   })
 }
 
-/** Tunnels carry HTTP/1.1 requests. */
+/** Wraps an HTTP/2 server in a bridge, because tunnels carry HTTP/1.1 requests. */
 function http1ServerOf(server: ConnectionServer | ConnectionInjector): ConnectionServer {
   if ('injectConnection' in server) {
     return createHttp2Bridge((connection) => server.injectConnection(connection))
   }
-  // Only HTTP/2 servers have settings. Those with TLS take what a TLS client sends.
+  // Only HTTP/2 servers have `updateSettings`. Those with TLS read the client's TLS bytes directly.
   if (!('updateSettings' in server) || 'setSecureContext' in server) return server
   return createHttp2Bridge((connection) => server.emit('connection', connection))
 }

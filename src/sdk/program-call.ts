@@ -1,7 +1,7 @@
 /**
- * Calls code of the program: an event handler, a logger, a callback. Its exception surfaces as an
- * uncaught exception, as if Node had made the call, and cannot interrupt Piko's own work. Returns
- * whether the code returned normally.
+ * Calls application code, such as an event handler, logger or callback. An exception is rethrown as
+ * an uncaught exception, as if Node had made the call, so it cannot interrupt the SDK. Returns true
+ * if the code did not throw.
  */
 export function callProgram(call: () => void): boolean {
   try {

@@ -18,7 +18,7 @@ function lines(): { stream: Writable; texts: string[] } {
   return { stream, texts }
 }
 
-test('programLogger: pino gets the message and all fields', () => {
+test('wrapUserLogger: passes the message and all fields to pino', () => {
   const { stream, texts } = lines()
   programLogger(pino(stream))?.warn('disconnected', FIELDS)
   programLogger(pino(stream).child({ app: 'a' }))?.warn('disconnected', FIELDS)
@@ -29,13 +29,13 @@ test('programLogger: pino gets the message and all fields', () => {
   ])
 })
 
-test('programLogger: other loggers get the message, then the fields', () => {
+test('wrapUserLogger: passes the message, then the fields, to other loggers', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   programLogger(logger)?.warn('disconnected', FIELDS)
   expect(logger.warn).toHaveBeenCalledExactlyOnceWith('disconnected', FIELDS)
 })
 
-test('programLogger: the exception of a logger surfaces as uncaught', async () => {
+test("wrapUserLogger: a logger's exception surfaces as an uncaught exception", async () => {
   const errors = uncaughtErrors()
   const broken = new Error('the log is full')
   const fail = (): void => {
@@ -46,7 +46,7 @@ test('programLogger: the exception of a logger surfaces as uncaught', async () =
   expect(errors).toEqual([broken])
 })
 
-test('warn: without a logger it is one warning of the process', async () => {
+test('warn: emits a single process warning when there is no logger', async () => {
   const warnings: Error[] = []
   const keep = (warning: Error): void => void warnings.push(warning)
   process.on('warning', keep)

@@ -5,10 +5,10 @@ import { callProgram } from './program-call.ts'
 type Level = keyof ClientLogger
 type Fields = Readonly<Record<string, unknown>>
 
-/** Loggers of pino have it; their methods take the fields before the message. */
+/** Identifies pino loggers, whose methods take the fields before the message. */
 const PINO = Symbol.for('pino.serializers')
 
-/** The program's logger as the SDK calls it; see `callProgram` for its exceptions. */
+/** Wraps the application's logger for use by the SDK. `callUserCode` handles its exceptions. */
 export function programLogger(logger: ClientLogger | undefined): ClientLogger | undefined {
   return logger === undefined || logger instanceof ProgramLogger
     ? logger
@@ -51,12 +51,12 @@ class ProgramLogger implements ClientLogger {
 
 type PinoMethod = (fields: Fields, message: string) => void
 
-/** The listeners of a program often have the same problem: it is one warning a minute. */
+/** Limits each warning to once a minute, since a process's listeners often fail the same way. */
 const PROCESS_WARNINGS = new RepeatFilter(60_000)
 
 /**
- * Reports a condition that otherwise looks like a program that hangs. Without a logger it is a
- * warning of the process, which Node prints on stderr: one for each message and URL.
+ * Warns about a condition that would otherwise look like a hang. Without a logger, emits a process
+ * warning, which Node prints to stderr, deduplicated by message and URL.
  */
 export function warn(logger: ClientLogger | undefined, message: string, fields: Fields): void {
   if (logger !== undefined) return logger.warn(message, fields)

@@ -1,27 +1,27 @@
 import type { IncomingMessage } from 'node:http'
 import type { Connection } from './connection.ts'
 
-/** Facts about a request that its method, target and body do not contain. */
+/** Metadata about a request that its method, URL and body do not include. */
 export interface RequestFacts {
   /**
-   * The endpoint that the client named; undefined for requests that did not arrive through Piko.
+   * The endpoint that the client requested, or undefined if the request did not come through Piko.
    */
   readonly endpoint: string | undefined
   /**
-   * The request's `X-Request-Id`, from the client or a proxy, else the id of its connection, which
-   * carries no other request.
+   * The request's `X-Request-Id` header, as set by the client or a proxy. Falls back to the
+   * connection's ID, since each connection carries one request.
    */
   readonly requestId: string | undefined
   /**
-   * The address that connected to the Piko node: the client, or the load balancer in front of the
-   * node. The node itself adds it, so clients cannot forge it.
+   * The IP address that connected to the Piko node: the client, or the load balancer in front of
+   * the node. The node adds it, so clients cannot forge it.
    */
   readonly peerAddress: string | undefined
-  /** All of `X-Forwarded-For`. The addresses before `peerAddress` may be forged. */
+  /** All addresses in `X-Forwarded-For`. Those before `peerAddress` may be forged. */
   readonly forwardedFor: readonly string[]
 }
 
-/** Describes the origin of a request, as far as Piko knows it. */
+/** Returns what Piko knows about where a request came from. */
 export function describeRequest(request: IncomingMessage): RequestFacts {
   const { socket, headers } = request
   const own = isConnection(socket) ? socket : undefined
@@ -37,7 +37,7 @@ export function describeRequest(request: IncomingMessage): RequestFacts {
   }
 }
 
-/** By its properties: a program may have loaded the SDK as an ES module and as CommonJS. */
+/** Avoids `instanceof`, because the SDK may be loaded both as an ES module and as CommonJS. */
 function isConnection(socket: object): socket is Connection {
   return 'endpoint' in socket && 'id' in socket
 }

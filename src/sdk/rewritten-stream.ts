@@ -5,20 +5,22 @@ import type { Stream, StreamHandler } from '../yamux/session.ts'
 
 export interface RewrittenStreamOptions {
   readonly rewrite: HeadRewrite
-  /** One side does not speak HTTP/1.1. The caller has to reset the stream. */
+  /** Called if either side sends invalid HTTP/1.1. The caller must reset the stream. */
   readonly refused: (reason: string) => void
 }
 
 /**
- * A stream that carries one HTTP/1.1 request and its response, with their heads rewritten. Bodies
- * and upgraded connections pass unchanged.
+ * Wraps a stream that carries one HTTP/1.1 request and response, and rewrites their heads. Bodies
+ * and upgraded connections pass through unchanged.
  */
 export class RewrittenStream implements SplicedStream {
   private readonly stream: Stream
   private readonly request: RequestRewrite
   private readonly response: ResponseRewrite
   private handler: StreamHandler | undefined
-  /** Bytes that the handler got, and the peer did not send. They earn no credit. */
+  /**
+   * Bytes that the rewrite generated. The peer did not send them, so it gets no credit for them.
+   */
   private addedBytes = 0
 
   constructor(stream: Stream, { rewrite, refused }: RewrittenStreamOptions) {

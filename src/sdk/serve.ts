@@ -7,18 +7,18 @@ import { listen } from './listen.ts'
 import type { Listener } from './listener.ts'
 import { programLogger } from './program-logger.ts'
 
-/** Options of `serve`. */
+/** Options for `serve`. */
 export interface ServeOptions extends ListenOptions {
   /**
-   * Called when a handler fails, or the body of its response. Default: the error with its stack
-   * goes to the logger, without one to stderr.
+   * Called when a handler throws or its response body fails. Default: the error and its stack trace
+   * are written to the logger, or to stderr if there is none.
    */
   readonly onError?: ErrorHandler | undefined
 }
 
 /**
- * Registers `endpoint` and serves its requests with a fetch handler: a function, or that of a
- * framework. Resolves and rejects as `listen` does.
+ * Registers `endpoint` and serves its requests with a fetch handler, either your own function or a
+ * framework's. Resolves and rejects like `listen`.
  *
  *     await serve('my-endpoint', (request) => new Response(`you asked for ${request.url}`))
  */
@@ -28,7 +28,7 @@ export async function serve(
   options: ServeOptions = {},
 ): Promise<Listener> {
   const { onError = errorReport(endpoint, programLogger(options.logger)) } = options
-  // No limit for long uploads: the node has its own.
+  // Disable the request timeout to allow long uploads. The node enforces its own.
   const server = createServer({ requestTimeout: 0 }, requestListener(handler, onError))
   const listener = await listen(endpoint, options)
   return listener.serve(server)
@@ -36,7 +36,7 @@ export async function serve(
 
 function errorReport(endpoint: string, logger: ClientLogger | undefined): ErrorHandler {
   return (error, { method, url }) => {
-    // Without the query, which may contain secrets.
+    // Omit the query string, which may contain secrets.
     const request = `${method} ${new URL(url).pathname}`
     const { stack } = toError(error)
     if (logger === undefined) {

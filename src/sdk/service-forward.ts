@@ -28,24 +28,26 @@ export interface ForwardedService {
   readonly check?: HealthCheck | undefined
 }
 
-/** Carries the connections of a listener to a TCP service. Only `rewrite` changes bytes. */
+/**
+ * Forwards a listener's connections to a TCP service. Bytes are unchanged unless `rewrite` is set.
+ */
 export class ServiceForward {
   private readonly service: ForwardedService
   private readonly failed: (failure: ServiceFailure) => void
   private readonly connections = new Set<TcpConnection>()
 
-  /** `failed` hears why the service was not reached or sent nothing. */
+  /** `onFailure` is called when the service is unreachable or sends nothing. */
   constructor(service: ForwardedService, failed: (failure: ServiceFailure) => void) {
     this.service = service
     this.failed = failed
   }
 
-  /** Open connections. */
+  /** Number of open connections. */
   get size(): number {
     return this.connections.size
   }
 
-  /** Forwards a stream; one that cannot reach the service goes to another listener. */
+  /** Forwards a stream. If the service is unreachable, the node retries on another listener. */
   accept(stream: Stream, halfCloses: boolean): void {
     const { rewrite, check } = this.service
     if (check?.failure !== undefined) return stream.decline(check.failure)
@@ -69,7 +71,7 @@ export class ServiceForward {
     this.connections.add(connection)
   }
 
-  /** Forwards a connection that the listener has accepted before; without a service it is reset. */
+  /** Forwards a connection that was already accepted. Resets it if the service is unreachable. */
   adopt(accepted: Connection): void {
     const { address, dialer } = this.service
     dialer.dial(address, {}, (outcome) => {
@@ -90,9 +92,9 @@ export class ServiceForward {
 }
 
 /**
- * Reads the address of a TCP service: a port of this machine, `host:port`, `http://host:port`,
- * `https://host:port` for one that speaks TLS, or the path of a Unix socket. `tls` says which
- * certificates it may have. Throws a PikoError when something of this is invalid.
+ * Parses a TCP service address: a local port, `host:port`, `http://host:port`, `https://host:port`
+ * for TLS, or a Unix socket path. `tls` configures certificate verification. Throws a PikoError if
+ * either argument is invalid.
  */
 export function parseService(
   service: string | number | URL,

@@ -7,30 +7,30 @@ import { callProgram } from './program-call.ts'
 type WriteCallback = (error?: Error | null) => void
 
 export interface StreamDuplexOptions {
-  /** Whether this side stays open when the other side has ended. Default: false. */
+  /** Whether this side stays writable after the peer has ended its side. Default: false. */
   readonly allowHalfOpen?: boolean | undefined
 }
 
 /**
- * A stream of a tunnel as a Node stream, which clients and servers accept in place of a socket.
+ * Exposes a tunnel stream as a Node `Duplex` that clients and servers accept in place of a socket.
  *
- *     stream data ──▶ push          credit returns when `read` or 'data' took the bytes
+ *     stream data ──▶ push          credit is returned once `read` or 'data' takes the bytes
  *     stream end  ──▶ 'end'
- *     stream lost ──▶ 'error' (a PikoError), 'close'; if the peer has ended both directions, only
- *                     when the program writes again
- *     write       ──▶ stream.write  false: the callback waits for drain
+ *     stream lost ──▶ 'error' (a PikoError), 'close'; if the peer ended both directions, only
+ *                     on the application's next write
+ *     write       ──▶ stream.write  if it returns false, the callback waits for drain
  *     end         ──▶ stream.end    FIN, after the last byte
- *     destroy     ──▶ stream.reset  unless both sides had ended
+ *     destroy     ──▶ stream.reset  unless both sides have ended
  *
- * The stream's window bounds the bytes that were received and not read. An exception in a handler
- * of 'data' or 'drain' ends this connection only, and surfaces as uncaught.
+ * The stream's flow-control window limits how many unread bytes are buffered. An exception in a
+ * 'data' or 'drain' handler destroys only this connection, and surfaces as an uncaught exception.
  */
 export class StreamDuplex extends Duplex {
   private readonly stream: Stream
-  /** Bytes received whose credit has not been returned. */
+  /** Bytes received for which no flow-control credit has been returned yet. */
   private owedBytes = 0
   private written: WriteCallback | undefined
-  /** The error of further writes, after the peer has ended both directions. */
+  /** The error for any further write, set once the peer has ended both directions. */
   private refusal: PikoError | undefined
   private idleMs = 0
   private idleTimer: NodeJS.Timeout | undefined
@@ -53,7 +53,7 @@ export class StreamDuplex extends Duplex {
     return chunk
   }
 
-  /** Does nothing: bytes arrive as far as credit permits. */
+  /** Does nothing. Bytes arrive whenever the flow-control window allows. */
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, callback: WriteCallback): void {
@@ -79,14 +79,14 @@ export class StreamDuplex extends Duplex {
 
   override _destroy(error: Error | null, callback: WriteCallback): void {
     clearTimeout(this.idleTimer)
-    // When both directions have ended, the session sends the queued bytes.
+    // If both directions have ended, skip the reset so that the session sends the queued bytes.
     if (error !== null || !this.writableFinished || !this.readableEnded) this.stream.reset()
     callback(error)
   }
 
-  // Methods of sockets, for code that expects one.
+  // `net.Socket` methods, for code that expects a socket.
 
-  /** Emits 'timeout' after `timeoutMs` without bytes in either direction; 0 turns it off. */
+  /** Emits 'timeout' after `timeoutMs` of inactivity in both directions. 0 disables the timeout. */
   setTimeout(timeoutMs: number, callback?: () => void): this {
     this.idleMs = timeoutMs
     clearTimeout(this.idleTimer)
@@ -96,7 +96,7 @@ export class StreamDuplex extends Duplex {
     return this
   }
 
-  /** Does nothing: a tunnel never delays bytes, and it has keep-alives of its own. */
+  /** Does nothing. A tunnel never delays writes, and it sends its own keep-alives. */
   setNoDelay(): this {
     return this
   }
@@ -105,7 +105,7 @@ export class StreamDuplex extends Duplex {
     return this
   }
 
-  /** Does nothing: the tunnel keeps the process alive, not its streams. */
+  /** Does nothing. The tunnel, not its streams, keeps the process alive. */
   ref(): this {
     return this
   }
@@ -121,13 +121,15 @@ export class StreamDuplex extends Duplex {
     this.returnCredit()
   }
 
-  /** Emits 'end' even if the program never reads, as a socket does: else it would never close. */
+  /**
+   * Emits 'end' even if the application never reads, like a socket. Otherwise it would never close.
+   */
   private peerEnded(): void {
     this.push(null)
     this.read(0)
   }
 
-  /** Returns the credit of the bytes that the reader has taken from the buffer. */
+  /** Returns flow-control credit for the bytes that have been read from the buffer. */
   private returnCredit(): void {
     const readBytes = this.owedBytes - this.readableLength
     if (readBytes <= 0) return

@@ -1,9 +1,9 @@
-/** The memory limit of the control group in bytes; infinite without one. */
+/** Returns the cgroup memory limit in bytes, or Infinity if there is none. */
 export function containerMemory(): number {
-  // Without a limit Node 20 gives undefined, and later ones give 0.
+  // Without a limit, Node 20 returns undefined and later versions return 0.
   const bytes = process.constrainedMemory() as number | undefined
   return bytes === undefined || bytes === 0 ? Infinity : bytes
 }
 
-/** The part of a container's memory that buffers get by default. Processes get the rest. */
+/** The default fraction of a container's memory reserved for buffers. Processes get the rest. */
 export const BUFFER_SHARE = 1 / 4

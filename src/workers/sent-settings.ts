@@ -1,15 +1,15 @@
 import { SecretFile, TokenFile } from '../config/schema/secret-file.ts'
 import { SecretText } from '../config/schema/secret-text.ts'
 
-/** A secret on its way between two processes, which cannot send objects of a class. */
+/** A secret serialized for IPC, which cannot transfer class instances. */
 interface SentSecret {
   readonly secretText: string
-  /** The file that is read for each use. */
+  /** The file that the secret is read from on each use. */
   readonly secretFile?: string
   readonly isToken?: boolean
 }
 
-/** Settings in a form that can be sent to another process of the program. */
+/** Converts settings to plain data that can be sent to a worker process. */
 export function sendableSettings<Config extends object>(config: Config): Config {
   return converted(config, (value): SentSecret | undefined => {
     if (!(value instanceof SecretText)) return undefined
@@ -19,7 +19,7 @@ export function sendableSettings<Config extends object>(config: Config): Config 
   }) as Config
 }
 
-/** Undoes `sendableSettings`. */
+/** Reverses `serializeSettings`. */
 export function receivedSettings<Config extends object>(config: Config): Config {
   return converted(config, (value) => {
     if (!('secretText' in value)) return undefined
@@ -30,7 +30,7 @@ export function receivedSettings<Config extends object>(config: Config): Config 
   }) as Config
 }
 
-/** A copy of plain data in which `convert` replaces objects; undefined keeps an object. */
+/** Deep-copies plain data, replacing each object for which `convert` returns a value. */
 function converted(value: unknown, convert: (value: object) => unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map((item) => converted(item, convert))

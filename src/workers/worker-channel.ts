@@ -2,26 +2,28 @@ import type { Socket } from 'node:net'
 import { TIMER_MAX_MS } from '../std/duration.ts'
 import { CodedError, describeError } from '../std/errors.ts'
 
-/** One end of the connection between two processes: Node's IPC. */
+/** One end of a Node IPC connection between two processes. */
 export interface ChannelPort {
-  /** The other process gets a descriptor of its own for `socket`. */
+  /** Sends a message. The other process receives its own file descriptor for `socket`. */
   send(message: object, socket?: Socket): void
   onMessage(handler: (message: unknown, socket?: Socket) => void): void
 }
 
 /**
- * - gone: the other process has ended, or ended before it responded;
- * - failed: the other process responded with this error;
- * - timeout: no response in time.
+ * A failed IPC call. The codes are:
+ *
+ * - `gone`: the other process exited before the call or before responding.
+ * - `failed`: the other process responded with this error.
+ * - `timeout`: there was no response in time.
  */
 export class WorkerError extends CodedError<'gone' | 'failed' | 'timeout'> {
   override readonly name = 'WorkerError'
 }
 
-/** The deadline of a call that only reads. Prometheus waits twice as long for a scrape. */
+/** Timeout for read-only calls. Half of Prometheus's default scrape timeout. */
 export const READ_MS = 5_000
 
-/** The methods of the other process, each with one argument that can be cloned. */
+/** The methods that a process exposes over IPC. Each takes one cloneable argument. */
 export type Api<Methods> = {
   readonly [Name in keyof Methods]: (body: never, socket?: Socket) => unknown
 }
@@ -32,7 +34,7 @@ type Result<Method> = Method extends (body: never) => infer Value ? Awaited<Valu
 interface Request {
   readonly call: string
   readonly body?: unknown
-  /** Without it no response is wanted. */
+  /** Correlates the response. Omitted if no response is expected. */
   readonly id?: number
 }
 
@@ -48,11 +50,11 @@ interface Waiting {
 }
 
 /**
- * Calls between the first process of a program and a worker. Messages arrive in the order in which
- * they were sent, whether a response is wanted or not.
+ * RPC between the primary process and a worker. Messages arrive in the order they were sent,
+ * whether or not they expect a response.
  *
- *     tell('x', body) ── {call, body} ─────▶ x(body)
- *     ask('x', body)  ── {call, body, id} ─▶ x(body) ── {id, result} or {id, error} ──▶
+ *     notify('x', body)  ── {call, body} ─────▶ x(body)
+ *     request('x', body) ── {call, body, id} ─▶ x(body) ── {id, result} or {id, error} ──▶
  */
 export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   private readonly port: ChannelPort
@@ -61,14 +63,14 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   private lastId = 0
   private isClosed = false
 
-  /** `methods` are what the other process may call here. */
+  /** `methods` are the local methods that the other process may call. */
   constructor(port: ChannelPort, methods: Ours) {
     this.port = port
     this.methods = methods
     port.onMessage((message, socket) => this.received(message as Request | Response, socket))
   }
 
-  /** Calls a method without waiting for its end. */
+  /** Calls a remote method without waiting for a response. */
   tell<Name extends keyof Theirs & string>(
     call: Name,
     body: Body<Theirs[Name]>,
@@ -77,17 +79,17 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     if (!this.isClosed) this.port.send({ call, body } satisfies Request, socket)
   }
 
-  /** Asks for a sign of life: a call of no method, whose response nothing waits for. */
+  /** Sends a liveness ping: a call with no method name, whose response is not awaited. */
   ping(): void {
     if (!this.isClosed) this.port.send({ call: '', id: ++this.lastId } satisfies Request)
   }
 
-  /** Resolves when the other process has read all that was sent before. Rejects like `ask`. */
+  /** Resolves once the other process has read all earlier messages. Rejects like `request`. */
   async roundTrip(): Promise<void> {
     await this.ask('' as keyof Theirs & string, undefined as never)
   }
 
-  /** Calls a method. Rejects with a WorkerError, after `withinMs` at the latest. */
+  /** Calls a remote method and returns its result. Rejects with a WorkerError, also on timeout. */
   async ask<Name extends keyof Theirs & string>(
     call: Name,
     body: Body<Theirs[Name]>,
@@ -106,7 +108,7 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     return (await response.finally(() => clearTimeout(late))) as Result<Theirs[Name]>
   }
 
-  /** The other process has ended: nothing that was asked gets a response. */
+  /** Rejects all pending calls. Called when the other process has exited. */
   close(): void {
     this.isClosed = true
     for (const waiting of this.waiting.values()) {

@@ -12,26 +12,26 @@ import {
 const root = section({ workers: workerCountField({ default: 1, help: 'Processes.' }) })
 const settingOf = (...argv: string[]) => loadConfig(root, { argv }).workers
 
-test('workers: one by default, a number, or as many as there are cores', () => {
+test('workers: defaults to one, and accepts a number or auto for one per core', () => {
   expect(workerCount(settingOf())).toBe(1)
   expect(workerCount(settingOf('--workers=3'))).toBe(3)
   expect(workerCount(settingOf('--workers=auto'))).toBeGreaterThanOrEqual(1)
 })
 
-test.each(['0', '257', '1.5', 'many'])('workers: %s is refused', (text) => {
+test.each(['0', '257', '1.5', 'many'])('workers: rejects %s', (text) => {
   expect(() => settingOf(`--workers=${text}`)).toThrow(
     'workers is not a whole number from 1 to 256, or auto',
   )
 })
 
-test('usableCores: a limit of the control group counts, rounded up', () => {
+test('usableCores: applies the cgroup CPU limit, rounded up', () => {
   expect(usableCores(16, undefined)).toBe(16)
   expect(usableCores(16, parseCpuMax('150000 100000'))).toBe(2)
   expect(usableCores(2, parseCpuMax('800000 100000'))).toBe(2)
   expect(usableCores(4, parseCpuMax('5000 100000'))).toBe(1)
 })
 
-test('parseCpuMax: no limit is none', () => {
+test('parseCpuMax: returns undefined when there is no limit', () => {
   expect(['max 100000', '-1 100000', '', ' '].map(parseCpuMax)).toEqual([
     undefined,
     undefined,
@@ -46,11 +46,11 @@ test.each([
   [512, 2],
   [1_024, 5],
   [Infinity, Infinity],
-])('workersWithin: %d MiB are enough for %d', (mib, count) => {
+])('maxWorkersForMemory: %d MiB fits %d workers', (mib, count) => {
   expect(workersWithin(mib * 2 ** 20)).toBe(count)
 })
 
-test('workers: auto is one in a small container, and a number stays', () => {
+test('workers: in a small container, auto resolves to one and an explicit number is unchanged', () => {
   const memory = vi.spyOn(process, 'constrainedMemory').mockReturnValue(256 * 2 ** 20)
   onTestFinished(() => memory.mockRestore())
   expect(workerCount(settingOf('--workers=auto'))).toBe(1)

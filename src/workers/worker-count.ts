@@ -5,13 +5,13 @@ import { BUFFER_SHARE, containerMemory } from './container-memory.ts'
 
 const COUNT_MAX = 256
 
-/** The memory of a process under load (docs/manage/sizing.md). */
+/** Memory used by one process under load (docs/manage/sizing.md). */
 const PROCESS_BYTES = 130_000_000
 
-/** The value of `auto`. */
+/** The internal value that represents `auto`. */
 const AUTO = 0
 
-/** The number of worker processes: 1 is none beside the node itself. */
+/** Defines the `workers` setting. 1 means that everything runs in the primary process. */
 export function workerCountField(
   options: FieldOptions<number> & { readonly default: number },
 ): Field<number> {
@@ -33,24 +33,24 @@ export function workerCountField(
   return defineField(kind, options)
 }
 
-/** The number of workers for the setting: `auto` takes as many as have a core and memory. */
+/** Resolves the setting to a number of workers. `auto` uses as many as cores and memory allow. */
 export function workerCount(setting: number): number {
   if (setting !== AUTO) return setting
   const cores = usableCores(availableParallelism(), cpuQuota())
   return Math.min(cores, workersWithin(containerMemory()))
 }
 
-/** How many workers fit into the memory, beside the buffers and the process that starts them. */
+/** Returns how many workers fit in memory, after the buffers and the primary process. */
 export function workersWithin(memoryBytes: number): number {
   return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_SHARE)) / PROCESS_BYTES) - 1)
 }
 
-/** `quota`: the cores whose time the control group may use; undefined without a limit. */
+/** Caps `cores` at `quota`, the cgroup CPU limit in cores, which is undefined if unlimited. */
 export function usableCores(cores: number, quota: number | undefined): number {
   return Math.max(1, Math.min(cores, Math.ceil(quota ?? cores), COUNT_MAX))
 }
 
-/** The limit of the control group of version 2 or 1, which containers see at these paths. */
+/** Reads the cgroup v2 or v1 CPU limit, from the paths at which containers see it. */
 function cpuQuota(): number | undefined {
   return (
     parseCpuMax(textOf('/sys/fs/cgroup/cpu.max')) ??
@@ -61,7 +61,7 @@ function cpuQuota(): number | undefined {
   )
 }
 
-/** `150000 100000`: a time within a period; `max` or -1 is no limit. */
+/** Parses a quota and period, such as `150000 100000`, as cores. `max` or -1 means no limit. */
 export function parseCpuMax(text: string): number | undefined {
   const [quota = Number.NaN, period = Number.NaN] = text.split(/\s+/).map(Number)
   return quota > 0 && period > 0 ? quota / period : undefined

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { WholeLines, PING_MS, WorkerSilence } from './worker-process.ts'
 
-test('WholeLines: lines stay whole wherever the stream is cut', () => {
+test('LineBuffer: writes complete lines however the stream is split', () => {
   const text = '{"a":1}\n{"b":"ü"}\n\nlast'
   const bytes = Buffer.from(text)
   for (let cut = 0; cut <= bytes.length; cut++) {
@@ -15,7 +15,9 @@ test('WholeLines: lines stay whole wherever the stream is cut', () => {
   }
 })
 
-/** When a worker that was last heard at 0 counts as frozen; undefined: not within two minutes. */
+/**
+ * Returns when a worker that last responded at time 0 is declared frozen, if within two minutes.
+ */
 function frozenAtMs({ queuedShare = 0, isHeard = (nowMs) => nowMs === 0, stepMs = PING_MS }) {
   const silence = new WorkerSilence(0)
   for (let nowMs = 0; nowMs < 120_000; nowMs += stepMs) {
@@ -25,21 +27,21 @@ function frozenAtMs({ queuedShare = 0, isHeard = (nowMs) => nowMs === 0, stepMs 
   return undefined
 }
 
-test('WorkerSilence: a worker that sends nothing for 8 s is frozen', () => {
+test('WorkerWatchdog: a worker that sends nothing for 8 s is frozen', () => {
   expect(frozenAtMs({})).toBe(8_000)
   expect(frozenAtMs({ isHeard: (nowMs) => nowMs % 8_000 === 0 })).toBeUndefined()
 })
 
-test('WorkerSilence: a worker that waits for a core is not frozen', () => {
+test('WorkerWatchdog: a worker that is waiting for a CPU is not frozen', () => {
   expect(frozenAtMs({ queuedShare: 0.99 })).toBeUndefined()
-  // One that spins is, when it has had its time.
+  // A busy-looping worker is frozen once it has had enough CPU time.
   expect(frozenAtMs({ queuedShare: 0.5 })).toBe(15_500)
 })
 
-test('WorkerSilence: a pause of the whole machine does not count', () => {
+test('WorkerWatchdog: ignores time during which the whole machine was paused', () => {
   expect(frozenAtMs({ stepMs: 30_000 })).toBeUndefined()
 })
 
-test('WorkerSilence: a worker has a minute for its first message', () => {
+test("WorkerWatchdog: allows a minute for a worker's first message", () => {
   expect(frozenAtMs({ isHeard: () => false })).toBe(60_000)
 })

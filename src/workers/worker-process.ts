@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { WorkerChannel, type Api } from './worker-channel.ts'
 
-/** How to start a worker: the program and its arguments. */
+/** The command that starts a worker process. */
 export interface WorkerProgram {
   readonly file: string
   readonly args: readonly string[]
   readonly env: NodeJS.ProcessEnv
 }
 
-/** Why a process ended, for the log. */
+/** Why a process exited, as log fields. */
 export interface WorkerEnd {
   readonly 'exit-code'?: number
   readonly signal?: string
@@ -18,18 +18,18 @@ export interface WorkerEnd {
 }
 
 /**
- * A worker process of this program, with the methods that each side calls on the other. One that
- * is frozen is killed, and ends like one that died.
+ * A worker child process and its RPC channel. A frozen worker is killed and then treated like one
+ * that crashed.
  */
 export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   readonly channel: WorkerChannel<Theirs, Ours>
-  /** Resolves when the process has ended, and all that it sent has been read. */
+  /** Resolves once the process has exited and all its output and messages have been read. */
   readonly ended: Promise<WorkerEnd>
   private readonly child: ChildProcess
   private readonly silence = new WorkerSilence(performance.now())
   private killedFor: Pick<WorkerEnd, 'reason'> = {}
 
-  /** `writeLines` gets the log of the process. */
+  /** `writeLines` receives the worker's log output. */
   constructor(
     { file, args, env }: WorkerProgram,
     methods: Ours,
@@ -46,7 +46,8 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     child.stderr?.once('end', () => log.end())
     this.channel = new WorkerChannel(
       {
-        // What is sent to a process that is ending is lost; `ended` tells of it.
+        // Ignore send errors. Messages to an exiting process are lost, and `ended` reports the
+        // exit.
         send: (message, socket) =>
           child.send(message, withoutServer(socket), { keepOpen: true }, () => {}),
         onMessage: (handler) => {
@@ -77,7 +78,7 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     this.child.kill('SIGKILL')
   }
 
-  /** Resolves when the process has ended. It is killed if that takes longer. */
+  /** Waits for the process to exit, and kills it after `timeoutMs`. */
   async endedWithin(withinMs: number): Promise<void> {
     const late = setTimeout(() => this.kill(), withinMs)
     await this.ended
@@ -93,7 +94,10 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   }
 }
 
-/** How long a process has waited for a core; 0 where the system does not tell. */
+/**
+ * Returns how long a process has waited in the CPU run queue, or 0 if the system does not report
+ * it.
+ */
 function queuedMsOf(pid: number | undefined): number {
   try {
     const [, queuedNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')
@@ -104,8 +108,8 @@ function queuedMsOf(pid: number | undefined): number {
 }
 
 /**
- * Node would ask the worker for the end of the connection when the port closes, and wait for ever
- * once all workers that it asks have ended. It looks for the port at `server`.
+ * Detaches a socket from its `server` before sending it. Otherwise, when the port closes, Node
+ * would ask the workers about the connection, and wait forever if they have all exited.
  */
 function withoutServer(socket: Socket | undefined): Socket | undefined {
   return socket && Object.assign(socket, { server: undefined })
@@ -113,7 +117,7 @@ function withoutServer(socket: Socket | undefined): Socket | undefined {
 
 const LINE_END = 0x0a
 
-/** Cuts a stream of bytes after its last complete line, so that processes can share a log. */
+/** Buffers a byte stream and writes only complete lines, so that processes can share one log. */
 export class WholeLines {
   private readonly write: (lines: Uint8Array) => void
   private rest: Buffer = Buffer.alloc(0)
@@ -129,31 +133,33 @@ export class WholeLines {
     this.rest = bytes.subarray(end)
   }
 
-  /** Writes a last line without an end, such as one of a process that crashed. */
+  /** Writes any unterminated last line, such as one from a process that crashed. */
   end(): void {
     if (this.rest.length > 0) this.write(Buffer.concat([this.rest, Buffer.of(LINE_END)]))
     this.rest = Buffer.alloc(0)
   }
 }
 
-/** How often a worker is asked for a sign of life, and its silence is looked at. */
+/** How often a worker is pinged and checked for responsiveness. */
 export const PING_MS = 500
 
-/** A worker that could have run for so long and has sent nothing is frozen. */
+/** A worker that has been able to run for this long without sending anything is frozen. */
 const FROZEN_MS = 8_000
 
-/** The same before its first message: it reads the program from a disk that may be slow. */
+/** The limit before a worker's first message, since loading the program from disk may be slow. */
 const FROZEN_AT_START_MS = 60_000
 
 /**
- * Decides when a worker is frozen. Only time in which it could have responded counts: not the time
- * that it waited for a core, nor the time in which the watching process stood still itself.
+ * Detects a frozen worker. It counts only time in which the worker could have responded, excluding
+ * time that the worker waited for a CPU or that the watching process was itself paused.
  */
 export class WorkerSilence {
   private limitMs = FROZEN_AT_START_MS
   private silentMs = 0
   private lookedMs: number
-  /** Undefined until the second look after a message. */
+  /**
+   * The run queue time when the silence began. Undefined until the second check after a message.
+   */
   private firstQueuedMs: number | undefined
   private wasHeard = false
 
@@ -161,13 +167,13 @@ export class WorkerSilence {
     this.lookedMs = nowMs
   }
 
-  /** The worker sent a message. */
+  /** Records that the worker sent a message. */
   heard(): void {
     this.wasHeard = true
     this.limitMs = FROZEN_MS
   }
 
-  /** Called every PING_MS. `queuedMs`: how long the worker has waited for a core, in all. */
+  /** Called every PING_INTERVAL_MS. `queuedMs` returns the worker's total run queue time. */
   isFrozen(nowMs: number, queuedMs: () => number): boolean {
     const passedMs = Math.min(nowMs - this.lookedMs, 2 * PING_MS)
     this.lookedMs = nowMs

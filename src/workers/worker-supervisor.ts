@@ -2,9 +2,9 @@ import type { Logger } from '../log/logger.ts'
 import { growingMs } from '../std/backoff.ts'
 import type { WorkerEnd } from './worker-process.ts'
 
-/** Has workers that died replaced, and gives up when they die too often. */
+/** Restarts workers that die, and gives up on a crash loop. */
 export class WorkerSupervisor {
-  /** Resolves when another start would not help. */
+  /** Resolves when the supervisor gives up restarting workers. */
   readonly failed: Promise<Error>
   private readonly logger: Logger
   private readonly deaths = new WorkerDeaths()
@@ -17,7 +17,9 @@ export class WorkerSupervisor {
     })
   }
 
-  /** A worker died. Calls `replace` in a moment, unless too many have died. */
+  /**
+   * Handles a worker's death: calls `restart` after a backoff, unless too many workers have died.
+   */
   died(worker: string | number, end: WorkerEnd, replace: () => void): void {
     this.logger.error('worker died', { worker, ...end })
     const delayMs = this.deaths.delayAfter(performance.now())
@@ -26,18 +28,18 @@ export class WorkerSupervisor {
   }
 }
 
-/** So many deaths within the window end the node: another start of a worker would not help. */
+/** This many deaths within the window count as a crash loop, which stops the program. */
 const DEATHS_MAX = 5
 const WINDOW_MS = 60_000
 
-/** Before the first replacement; doubled with each further death within the window. */
+/** Delay before the first restart. Doubles with each further death within the window. */
 const FIRST_DELAY_MS = 50
 
-/** Decides when a worker that died is replaced. */
+/** Computes the backoff for restarting workers. */
 export class WorkerDeaths {
   private times: readonly number[] = []
 
-  /** A worker died. How long to wait before the next one starts; undefined: give up. */
+  /** Records a death. Returns the delay before the restart, or undefined to give up. */
   delayAfter(nowMs: number): number | undefined {
     this.times = [...this.times.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
     const count = this.times.length

@@ -1,12 +1,12 @@
-/** A stream that waits to send its SYN. */
+/** A stream that is waiting to send its SYN. */
 export interface Opener {
-  /** Called when a slot is free: claim it now. */
+  /** Called when a slot is free. The stream should claim it immediately. */
   openNow(): void
 }
 
 /**
- * Limits the SYNs without an ACK: Go peers reset streams beyond their accept backlog. Streams
- * without a slot wait in order.
+ * Limits the number of unacknowledged SYNs, because Go peers reset streams beyond their accept
+ * backlog. Streams without a slot wait in FIFO order.
  *
  *     claim ──▶ [slot][slot] … slotsMax            release ──▶ a slot is free
  *       └─ none free ─▶ waiting: [ opener ][ opener ] ── openNow ──▶ claim
@@ -20,7 +20,7 @@ export class AckBacklog {
     this.slotsMax = slotsMax
   }
 
-  /** Takes a slot. Returns false if none is free, and then `opener` waits. */
+  /** Takes a slot. If none is free, queues `opener` and returns false. */
   claim(opener: Opener): boolean {
     if (this.taken < this.slotsMax) {
       this.taken += 1
@@ -39,7 +39,7 @@ export class AckBacklog {
     }
   }
 
-  /** Removes `opener` from the waiting streams. */
+  /** Removes `opener` from the queue. */
   leave(opener: Opener): void {
     this.waiting.delete(opener)
   }

@@ -2,73 +2,77 @@ import type { HeldBudget } from '../std/held-budget.ts'
 import type { Strain } from './strain.ts'
 import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
 
-/** The configuration of a session. */
 export interface SessionConfig {
   /**
-   * Determines the parity of stream ids. An agent is the client (odd ids), a node the server (even
-   * ids).
+   * Determines the parity of stream IDs. An agent is the client (odd IDs), and a node is the server
+   * (even IDs).
    */
   readonly role: 'client' | 'server'
   /** Whether the peer may open streams. If not, each of its SYNs gets RST. */
   readonly acceptStreams: boolean
   /**
-   * Whether the peer opens and resets its streams because clients do, as a node does. However many
-   * it cancels or has refused, that is no flood of its own.
+   * Whether the peer opens and resets streams on behalf of clients, as a node does. If so, its
+   * cancelled and refused streams never count as a flood.
    */
   readonly peerOpensForClients?: boolean
-  /** The size up to which the window of a stream grows: INITIAL_WINDOW_BYTES or more. */
+  /** Maximum size that a stream's receive window can grow to. At least INITIAL_WINDOW_BYTES. */
   readonly windowBytesMax: number
-  /** The bytes that may be in flight until the link is measured; Infinity for no limit at all. */
+  /**
+   * The in-flight byte limit until the network link has been measured. Infinity disables the limit.
+   */
   readonly initialFlightBytes: number
-  /** The maximum number of open streams, counting those of both sides. */
+  /** Maximum number of open streams, whichever side opened them. */
   readonly streamsMax: number
   /**
-   * The last id that `open` uses, so that the owner replaces the session long before the ids end at
-   * 2^32 − 2. Half of them last for days at thousands of streams per second.
+   * The highest ID that `open` uses, so that the session is replaced long before IDs run out at
+   * 2^32 − 2. Half of the range lasts for days at thousands of streams per second.
    */
   readonly streamIdMax: number
-  /** The maximum of received, unconsumed bytes of all streams. Beyond it, streams are evicted. */
+  /** Maximum received but unconsumed bytes across all streams. Beyond it, streams are evicted. */
   readonly heldBytesMax: number
-  /** How the logs of both ends name that limit. */
+  /** A description of `heldBytesMax`, which both peers log when it is exceeded. */
   readonly heldBytesName: string
-  /** A limit of received, unconsumed bytes for all sessions that share the budget. */
+  /** A limit on received but unconsumed bytes that is shared with other sessions. */
   readonly budget?: HeldBudget | undefined
   /**
-   * The maximum number of SYNs without an ACK; further streams wait. Go acceptors reset streams
-   * above 256.
+   * Maximum number of unacknowledged SYNs. Further streams wait. Go peers reset streams beyond 256.
    */
   readonly unackedMax: number
-  /** After this time without a byte from the peer, a ping is sent. */
+  /** How long the peer may send nothing before it is pinged. */
   readonly keepAliveIntervalMs: number
-  /** After a ping, this time without a byte makes the session silent. */
+  /**
+   * How long after a ping the peer may send nothing before the session is silent (unresponsive).
+   */
   readonly keepAliveTimeoutMs: number
-  /** How long a silent session keeps its streams. With 0 it ends at once. */
+  /** How long a silent session keeps its streams. With 0, it closes immediately. */
   readonly outageTimeoutMs: number
-  /** Lengthens both times while it lasts. Shared by the tunnels of a process. */
+  /** Extends the keep-alive interval and timeout during overload. Shared by a process's tunnels. */
   readonly strain?: Strain
-  /** The maximum interval of pings that measure the round trip time, from the start on. */
+  /** If set, pings measure the RTT at the start of the session and at least this often. */
   readonly rttIntervalMs?: number
-  /** From the first attempt to send until the peer's ACK, including the wait for a slot. */
+  /**
+   * Timeout from the first send attempt to the peer's ACK, including the wait for a backlog slot.
+   */
   readonly openTimeoutMs: number
-  /** After this side's FIN, the maximum silence of the peer on the stream. */
+  /** Idle timeout for a stream after this side has sent FIN. */
   readonly halfCloseTimeoutMs: number
   /**
-   * The maximum silence after `finish`, in which a peer that does not know `ended` delivers what it
-   * received.
+   * Idle timeout after `finish`. It gives a peer that does not support `ended` time to deliver the
+   * bytes it has received.
    */
   readonly finishTimeoutMs: number
   /** Whether the peer distinguishes `finish` from a reset (ResetReason.ended). */
   readonly peerReadsEnded?: boolean
   /**
-   * Whether the peer goes on reading after its FIN; by default it does. Programs of the Go
-   * Piko close a stream as a whole.
+   * Whether the peer keeps reading after it sends FIN, which is the default. The Go Piko closes
+   * both directions at once.
    */
   readonly peerHalfCloses?: boolean
-  /** Whether the peer reads why a stream was reset (reset-text.ts). */
+  /** Whether the peer reads the reason string in a reset (reset-text.ts). */
   readonly peerReadsReasons?: boolean
-  /** Whether the peer gets the code of an HTTP/2 reset (RESET_CODE_BASE). */
+  /** Whether the peer reads HTTP/2 error codes in a reset (RESET_CODE_BASE). */
   readonly peerReadsResetCodes?: boolean
-  /** Streams with unsent bytes are reset after the link carried nothing for this time. */
+  /** Streams with unsent bytes are reset if the connection makes no progress for this long. */
   readonly writeStallTimeoutMs: number
 }
 
@@ -90,14 +94,16 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
   writeStallTimeoutMs: 60_000,
 }
 
-/** TCP doubles its pauses, so a connection can be silent for twice as long as its link is down. */
+/**
+ * TCP backs off exponentially, so a connection can stay silent twice as long as the outage itself.
+ */
 export const OUTAGE_TIMEOUT_MS = { default: 120_000, max: 900_000 } as const
 
 /**
- * Keep-alive between nodes and agents of this project: a silent peer is detected within ten
- * seconds, including ticks of one second. The listener pings first, so a node with ten thousand of
- * them rarely needs to. Agents of the Go Piko get the slower values above: they may exit when
- * a tunnel breaks, so a short outage must not break it.
+ * Faster keep-alive settings for this project's nodes and agents. A dead peer is detected within
+ * ten seconds, allowing for one-second ticks. The listener pings first, so a node with ten thousand
+ * listeners rarely has to. Go Piko agents get the slower defaults above: they may exit when a
+ * tunnel closes, so it must survive a short outage.
  */
 export const WATCHFUL_KEEP_ALIVE = {
   listener: { keepAliveIntervalMs: 5_000, keepAliveTimeoutMs: 3_000, rttIntervalMs: 15_000 },

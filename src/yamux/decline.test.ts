@@ -46,7 +46,7 @@ function opener() {
   return { accepted, heard, sent, open, peer }
 }
 
-test('Session: RST with length 1 on a stream without received bytes means declined', () => {
+test('Session: RST with length 1 before any data means declined', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(TypeAndFlags.ack, id, 0)
@@ -54,13 +54,13 @@ test('Session: RST with length 1 on a stream without received bytes means declin
   expect(heard).toEqual(['a stream is declined', 'declined'])
 })
 
-test('Session: RST without an ACK means refused with any length', () => {
+test('Session: RST before an ACK means refused, whatever its length', () => {
   const { heard, open, peer } = opener()
   peer(TypeAndFlags.rst, open().id, 1)
   expect(heard.at(-1)).toBe('refused')
 })
 
-test('Session: RST with length 1 after received bytes is a reset', () => {
+test('Session: RST with length 1 after data is a plain reset', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(0, id, 4, 4)
@@ -68,7 +68,7 @@ test('Session: RST with length 1 after received bytes is a reset', () => {
   expect([heard[0], heard.at(-1)]).toEqual(['4 bytes', 'reset'])
 })
 
-test('Session: the length of a data frame with RST is not a reason', () => {
+test('Session: the length of a data frame with RST is not read as a reset reason', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(TypeAndFlags.ack, id, 0)
@@ -85,7 +85,7 @@ test('Session: decline sends one RST', () => {
   expect(sent.filter(([lead]) => lead === TypeAndFlags.rst)).toHaveLength(1)
 })
 
-/** What the text of a reset becomes, received in pieces of `pieceBytes`. */
+/** Returns the decoded reason string of a reset that arrives in chunks of `pieceBytes`. */
 function receivedText(text: string, pieceBytes: number): string[] {
   const said: string[] = []
   const host: SessionHost = {
@@ -113,7 +113,7 @@ function receivedText(text: string, pieceBytes: number): string[] {
   return said
 }
 
-test('the reason of a declined stream arrives, however the transport cuts it', () => {
+test("a declined stream's reason string arrives however the transport splits it", () => {
   for (const pieceBytes of [1, 13, 30, 1_000]) {
     expect(receivedText('dial tcp: refused', pieceBytes)).toEqual([
       'unreachable',
@@ -123,13 +123,13 @@ test('the reason of a declined stream arrives, however the transport cuts it', (
   }
 })
 
-test('the reason of a reset is bounded and has no control characters', () => {
+test("a reset's reason string is truncated and stripped of control characters", () => {
   const [, , text = ''] = receivedText(`a\r\nb\u001b[31m${'x'.repeat(1_000)}`, 50)
   expect(text).toMatch(/^a {2}b \[31mx+$/)
   expect(text).toHaveLength(255)
 })
 
-test('only a peer that reads reasons gets one', () => {
+test('a reason string is sent only to a peer that supports it', () => {
   for (const peerReadsReasons of [true, false]) {
     const sent: string[] = []
     const host: SessionHost = {
@@ -155,7 +155,7 @@ test.each([
   [{ peerReadsResetCodes: true }, 11],
   [{ peerReadsResetCodes: true, peerReadsReasons: true }, 11],
   [{ peerReadsReasons: true }, undefined],
-])('the code of a reset goes only to a peer that reads codes: %j', (peer, resetCode) => {
+])('a reset code is sent only to a peer that supports it: %j', (peer, resetCode) => {
   const quiet = { data() {}, end() {}, drain() {}, reset() {} }
   const sent: number[] = []
   const header = (typeAndFlags: number, id: number, value: number): void => {

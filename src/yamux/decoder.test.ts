@@ -76,7 +76,7 @@ function decodeInChunks(bytes: Uint8Array, chunkBytes: () => number): Frame[] {
   return frames
 }
 
-test('FrameDecoder: decodes the same frames as a naive decoder for any chunks', () => {
+test('FrameDecoder: matches a naive decoder however the input is split', () => {
   const frames = fc.array(fc.oneof(dataFrame, otherFrame), { maxLength: 20 })
   const chunks = fc.infiniteStream(fc.oneof(fc.integer({ min: 1, max: 15 }), fc.constant(400)))
   fc.assert(

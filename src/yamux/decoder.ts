@@ -2,13 +2,14 @@ import { assert } from '../std/assert.ts'
 import { FrameType, HEADER_BYTES, readUint32 } from './frame.ts'
 
 /**
- * The result of `next`: a header, a part of a payload, or `starved` until more bytes are pushed.
+ * The result of `next`: a frame header, a chunk of payload, or `starved` if more input is needed.
  */
 export type DecodedPart = 'frame' | 'payload' | 'starved'
 
 /**
- * Splits a stream of bytes into yamux frames for any chunks, without assembling frames or copying
- * payloads. A header becomes three numbers, and a payload one or more views of the chunks.
+ * Decodes yamux frames from arbitrarily split chunks, without reassembling frames or copying
+ * payloads. A header becomes three numbers, and a payload becomes one or more views into the
+ * chunks.
  *
  *                  12 bytes
  *        ┌──────┐ ─────────▶ ┌───────┐ data with length > 0  ┌─────────┐
@@ -17,27 +18,27 @@ export type DecodedPart = 'frame' | 'payload' | 'starved'
  *            ▲      any other                                     │
  *            └────────────────────────────────────────────────────┘
  *
- * It accepts any version and type; the session checks them.
+ * The decoder accepts any version and type. The session validates them.
  */
 export class FrameDecoder {
-  /** The last header. Valid from `frame` until the next one. */
+  /** The most recent header. Valid from a `frame` result until the next one. */
   typeAndFlags = 0
   streamId = 0
   length = 0
-  /** The last part of a payload. Valid after `payload`. */
+  /** The most recent chunk of payload. Valid after a `payload` result. */
   payload: Uint8Array = NOTHING
   /** Bytes of the current payload that have not arrived yet. */
   payloadLeft = 0
 
   private chunk: Uint8Array = NOTHING
   private offset = 0
-  /** A header that is split across chunks. Allocated with the first one. */
+  /** Buffers a header that is split across chunks. Allocated on first use. */
   private partial: Uint8Array | undefined
   private partialLength = 0
 
-  /** Adds the next bytes. `next` must have returned `starved` before. */
+  /** Supplies the next bytes. Call it only after `next` has returned `starved`. */
   push(bytes: Uint8Array): void {
-    assert(this.offset === this.chunk.length, 'bytes are decoded to their end before the next come')
+    assert(this.offset === this.chunk.length, 'the previous chunk is fully decoded before the next is pushed')
     this.chunk = bytes
     this.offset = 0
   }

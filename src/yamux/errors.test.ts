@@ -4,7 +4,7 @@ import type { YamuxErrorCode } from './errors.ts'
 
 const codes = Object.keys(YAMUX_ERRORS) as YamuxErrorCode[]
 
-test('goAwayCodeOf: errors that end a session have a code, which is never `normal`', () => {
+test('toGoAwayCode: only session errors have a code, and it is never `normal`', () => {
   const told = codes.filter((code) => goAwayCodeOf(new YamuxError(code)) !== undefined)
   expect(told).toEqual(['protocol', 'flood', 'keep-alive-timeout'])
   for (const code of told) {
@@ -13,7 +13,7 @@ test('goAwayCodeOf: errors that end a session have a code, which is never `norma
   }
 })
 
-test('YamuxError: uses the text of its code unless it has a message', () => {
+test("YamuxError: defaults to its code's message", () => {
   const cause = new Error('EPIPE')
   expect(new YamuxError('refused').message).toBe('the peer did not accept the stream')
   const error = new YamuxError('connection-lost', 'socket gone', { cause })

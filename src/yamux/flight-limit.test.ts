@@ -12,7 +12,7 @@ const GRID = [32, 2_000, 20_000, 200_000]
 /** Long enough for many round trips and frames. */
 const durationOf = ({ kbits, rttMs }) => Math.max(50 * rttMs, kbits < 100 ? 120_000 : 4_000)
 
-/** The time of the smallest limit on the link, the round trip and its queue. */
+/** The expected request latency: transmitting the minimum limit, plus the RTT and its queue. */
 const fairRequestMs = ({ kbits, rttMs }) => (4_096 * 8) / kbits + 2 * rttMs + 70
 
 function mostPerSecond(timesMs: readonly number[]): number {
@@ -26,7 +26,7 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
     ['one transfer', 1, false],
     ['eight transfers', 8, false],
     ['eighty transfers to a Go-like peer', 80, true],
-  ])('%s fill the link, and a small request passes', (_, count, goLike) => {
+  ])('with %s, the link is saturated and a small request is still fast', (_, count, goLike) => {
     const link = new SimulatedLink({ ...shape, goLike })
     for (let i = 0; i < count; i++) link.node.pour()
     // Each new stream may send its first bytes at once.
@@ -38,7 +38,7 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
     expect(mostPerSecond(link.node.pingsMs)).toBeLessThanOrEqual(100)
   })
 
-  test('both directions carry a transfer at once, and a small request passes', () => {
+  test('simultaneous transfers in both directions do not delay a small request', () => {
     const link = new SimulatedLink(shape)
     link.agent.pour()
     link.run(durationOf(shape) / 4)
@@ -46,13 +46,13 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
     link.run(durationOf(shape) / 2)
     const { toAgent, toNode, requestMs } = link.measure(durationOf(shape))
     expect(link.errors).toEqual([])
-    // On a far link the share is anywhere from 0.6 to 0.75, by the phase of the two transfers.
+    // On a high-RTT link, utilization varies from 0.6 to 0.75 with the phase of the two transfers.
     expect(Math.min(toAgent, toNode)).toBeGreaterThan(0.55)
     expect(requestMs).toBeLessThan(2 * fairRequestMs(shape))
   })
 })
 
-test.each([false, true])('FlightLimit: follows a link that changes (Go-like: %s)', (goLike) => {
+test.each([false, true])('FlightLimit: adapts when the link changes (Go-like: %s)', (goLike) => {
   const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
   for (let i = 0; i < 8; i++) link.node.pour()
   link.run(5_000)
@@ -84,7 +84,9 @@ const LINKS = {
   'a round trip that rises': { kbits: 10_000, rttMs: 10, queueMs: 200, laterRttMs: 200 },
 }
 
-/** A transfer over TCP: its share of the link, and the time of small requests beside it. */
+/**
+ * Runs a transfer over TCP. Returns its link utilization and the latency of concurrent requests.
+ */
 function transfer({ laterRttMs, ...shape }, seed, isDirect = false) {
   const link = new SimulatedLink({ tcp: 'cubic', ...shape, seed })
   const { node, agent } = link
@@ -103,25 +105,25 @@ function transfer({ laterRttMs, ...shape }, seed, isDirect = false) {
 
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-test.each(Object.entries(LINKS))('FlightLimit: keeps up with a direct flow: %s', (_, shape) => {
+test.each(Object.entries(LINKS))('FlightLimit: matches the throughput of a direct TCP flow: %s', (_, shape) => {
   const seeds = [1, 2, 3]
   const own = seeds.map((seed) => transfer(shape, seed))
   const direct = median(seeds.map((seed) => transfer(shape, seed, true).share))
   expect(median(own.map(({ share }) => share)) / direct).toBeGreaterThan(0.8)
-  // The longest round trip that the link itself makes.
+  // The link's own maximum RTT.
   const { rttMs, laterRttMs = rttMs, jitterMs = 0 } = shape
   const linkMs = laterRttMs + 2 * jitterMs
   expect(median(own.map(({ requestMs }) => requestMs))).toBeLessThan(5 * linkMs)
 })
 
-// The share of a flow that joins another depends much on the luck of its first losses, also for a
-// direct one. What the limit can do is never to leave TCP short of bytes.
+// A late-joining flow's share depends heavily on its first losses, even for a direct flow. So this
+// only checks that the limit never leaves TCP short of data to send.
 describe.each([
   { kbits: 10_000, queueMs: 100 },
   { kbits: 10_000, queueMs: 500 },
   { kbits: 4_000, queueMs: 1_000 },
-])('FlightLimit: beside a foreign flow in a queue of $queueMs ms', (shape) => {
-  test.each([false, true])('TCP sends all that it may (Go-like: %s)', (goLike) => {
+])('FlightLimit: with cross traffic in a queue of $queueMs ms', (shape) => {
+  test.each([false, true])("keeps TCP's congestion window full (Go-like: %s)", (goLike) => {
     const link = new SimulatedLink({ ...shape, rttMs: 30, tcp: 'cubic', goLike })
     new TcpFlow(link.node, link.agent, 'cubic').write(Infinity)
     link.run(4_000)
@@ -142,13 +144,13 @@ test.each([
   { kbits: 20_000, rttMs: 100, queueMs: 100 },
   { kbits: 2_000, rttMs: 40, queueMs: 100 },
   { kbits: 2_000, rttMs: 40, queueMs: 1_000 },
-])('FlightLimit: a clean link keeps its short queue under TCP: %o', (shape) => {
+])('FlightLimit: keeps the queue short on a lossless TCP link: %o', (shape) => {
   const { share, requestMs } = transfer(shape, 1)
   expect(share).toBeGreaterThan(0.95)
   expect(requestMs).toBeLessThan(shape.rttMs + 60)
 })
 
-test('FlightLimit: the queue is short again after a foreign flow has ended', () => {
+test('FlightLimit: the queue becomes short again after cross traffic stops', () => {
   const link = new SimulatedLink({ kbits: 4_000, rttMs: 30, queueMs: 1_000, tcp: 'cubic' })
   new TcpFlow(link.node, link.agent, 'cubic').write(10_000_000)
   link.run(3_000)
@@ -161,7 +163,7 @@ test('FlightLimit: the queue is short again after a foreign flow has ended', () 
   expect(requestMs).toBeLessThan(100)
 })
 
-test('FlightLimit: windows follow a route that gets longer while the receiver talks too', () => {
+test('FlightLimit: windows adapt to a growing RTT while the receiver is also sending', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10 })
   link.node.pour()
   link.measure(2_000)
@@ -170,7 +172,7 @@ test('FlightLimit: windows follow a route that gets longer while the receiver ta
   expect(link.measure(4_000).toAgent).toBeGreaterThan(0.9)
 })
 
-test('FlightLimit: windows for a Go-like peer follow a route that got longer while idle', () => {
+test('FlightLimit: windows for a Go-like peer adapt to an RTT that grew while idle', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10, goLike: true })
   link.run(1_000)
   link.node.delayMs = link.agent.delayMs = 100
@@ -180,7 +182,7 @@ test('FlightLimit: windows for a Go-like peer follow a route that got longer whi
   expect(link.measure(5_000).toNode).toBeGreaterThan(0.9)
 })
 
-test('FlightLimit: the queue of a Go-like peer on the way back does not starve a transfer', () => {
+test("FlightLimit: a Go-like peer's queue on the return path does not starve a transfer", () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40, goLike: true })
   link.agent.pour()
   link.run(3_000)
@@ -190,14 +192,14 @@ test('FlightLimit: the queue of a Go-like peer on the way back does not starve a
   expect(Math.min(toAgent, toNode)).toBeGreaterThan(0.4)
 })
 
-test('FlightLimit: small exchanges cause no pings', () => {
+test('FlightLimit: small requests and responses trigger no pings', () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40 })
   link.measure(10_000)
-  // One of each side measures the link at the start.
+  // Each side sends one ping at the start to measure the link.
   expect([link.node.pingsMs, link.agent.pingsMs]).toEqual([[0], [0]])
 })
 
-test('FlightLimit: small requests that fill the link leave a share to a transfer', () => {
+test('FlightLimit: small requests that saturate the link do not starve a bulk transfer', () => {
   const link = new SimulatedLink({ kbits: 100, rttMs: 40 })
   link.node.pour()
   link.run(5_000)
@@ -210,7 +212,7 @@ test('FlightLimit: small requests that fill the link leave a share to a transfer
   expect((link.agent.receivedBytes - answers - before) / 30 / 12_500).toBeGreaterThan(0.15)
 })
 
-test('Session: a sender whose own pings wait behind its payload hears from the receiver', () => {
+test("Session: the receiver keeps the session alive while the sender's pings queue behind its data", () => {
   const link = new SimulatedLink({
     kbits: 32,
     rttMs: 600,
@@ -222,7 +224,7 @@ test('Session: a sender whose own pings wait behind its payload hears from the r
   expect(link.agent.receivedBytes).toBeGreaterThan(400_000)
 })
 
-test('Session: both ends notice within 10 s that a full link has died', () => {
+test('Session: both peers detect within 10 s that a saturated link has failed', () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40 })
   link.node.pour()
   link.run(5_500)
@@ -233,7 +235,7 @@ test('Session: both ends notice within 10 s that a full link has died', () => {
   expect(link.agent.errors).toContain('keep-alive-timeout')
 })
 
-test('Session: a stream is reset when its peer talks but answers no ping', () => {
+test('Session: a stream is reset if the peer keeps sending but never answers pings', () => {
   const link = new SimulatedLink({ kbits: 2_000, rttMs: 40, goLike: true })
   link.node.delayMs = Infinity
   link.node.pour()
@@ -244,7 +246,7 @@ test('Session: a stream is reset when its peer talks but answers no ping', () =>
   expect(link.node.errors).toEqual(['write-stalled'])
 })
 
-test('Session: a finished stream delivers what waits for a slow link', () => {
+test('Session: a finished stream still delivers its queued bytes over a slow link', () => {
   const link = new SimulatedLink({ kbits: 32, rttMs: 600 })
   const stream = link.node.session.open(new Recorder(), 0)
   stream.write(new Uint8Array(100_000))

@@ -5,82 +5,90 @@ import type { Departure } from './link-delays.ts'
 import { Pings } from './pings.ts'
 import type { RoundTrip } from './pings.ts'
 
-/** The limit of a new session: about the initial window of TCP (RFC 6928). */
+/** A new session's in-flight limit: about TCP's initial congestion window (RFC 6928). */
 export const INITIAL_FLIGHT_BYTES = 16 * 1024
 const LIMIT_BYTES_MIN = 4 * 1024
 const LIMIT_BYTES_MAX = 64 * 1024 * 1024
 
 const MARKS_PER_LIMIT = 4
 
-/** A frame takes an eighth of the limit, so that turns stay short on a slow link. */
+/** A frame is at most an eighth of the limit, so that streams interleave finely on a slow link. */
 const FRAMES_PER_LIMIT = 8
 const FRAME_BYTES_MAX = 65_536
 
-/** The queue that is aimed at lasts half a round trip, and at least this long. */
+/** The target queueing delay is half an RTT, but at least this long. */
 const TARGET_MS_MIN = 50
 
 /**
- * The interval of marks on a link that is not full. Closer ones show that the limit is needlessly
- * small. Below a large limit they still come this often, in case the link has become slow.
+ * The interval between markers on a link that is not saturated. More frequent markers show that the
+ * limit is needlessly small. Even with a large limit they are sent this often, in case the link has
+ * slowed down.
  */
 const MARK_INTERVAL_MS = 100
 
-/** A token bucket for marks. With the exceptions of `markIfDue` they stay below 100 a second. */
+/**
+ * A token bucket for markers. Even with `markIfDue`'s exceptions, they stay below 100 per second.
+ */
 const MARKS_PER_SECOND = 70
 const MARKS_AT_ONCE = 12
 
-/** The base is old when no delay has come near it for so long, and for so many round trips. */
+/** The base delay is stale once no sample has come close to it for this long and this many RTTs. */
 const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
-/** A side that has received so much since its last ping may need larger windows. */
+/** After receiving this much since its last ping, a side may need larger receive windows. */
 const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
-/** The state of the sender at a ping. */
+/** A snapshot of the sender's state when a ping was sent. */
 interface Mark extends Departure {
   readonly flightBytes: number
   readonly limitBytes: number
   readonly receivedBytes: number
   readonly isDense: boolean
-  /** The first such ping, the probe, meets no queue of this session. */
+  /**
+   * True if sent after a drain. The first such ping, the probe, meets no queue from this session.
+   */
   readonly followsDrain: boolean
 }
 
-/** The services that the limit needs from its session. */
+/** What FlightLimit needs from its session. */
 export interface FlightHost {
   readonly writer: FrameWriter
-  /** The time of the last call from the session's host. */
+  /** The timestamp passed in the most recent call from the session's host. */
   readonly nowMs: number
   clockMs(): number
 }
 
 /**
- * Keeps the bytes in flight of a session near the bandwidth-delay product of its link. Then the
- * link is full, and the queue in front of it, where a new request would wait, is short.
+ * Congestion control for a session. Keeps the bytes in flight near the link's bandwidth-delay
+ * product, so that the link stays saturated while the queue that a new request would wait in stays
+ * short.
  *
- *       delivered           mark       mark       mark         sent
+ *       delivered          marker     marker     marker        sent
  *     ──────┼────────────────┼──────────┼──────────┼────────────┤
  *           ├────────────────── in flight ≤ limit ──────────────┤
  *
- * A mark is a ping after each quarter of the limit. Its pong shows what was delivered, and how
- * long it queued: its delay above the base, the lowest one seen. The limit becomes the bytes that
- * the link carries in a round trip with a queue of the target length, as in FAST TCP.
+ * A marker is a ping sent after each quarter of the limit. Its pong shows how many bytes were
+ * delivered, and their queueing delay: the delay above the base delay, which is the lowest seen. As
+ * in FAST TCP, the limit is set to the bytes that the link carries in one RTT plus the target
+ * queueing delay.
  *
- * A delay may have other causes: a longer route, traffic of others, losses, jitter, an older peer
- * that fills the way back. So when the base is old, or the limit has halved, the session drains and
- * measures anew. And the limit is never below what `LinkDelays` finds that such delays need.
+ * Delay can have other causes: a longer route, cross traffic, packet loss, jitter, or an older peer
+ * that saturates the return path. So when the base delay is stale or the limit has halved, the
+ * session drains its queue and measures again. The limit also never drops below what `LinkDelays`
+ * estimates that such delays require.
  */
 export class FlightLimit {
   readonly pings: Pings<Mark>
   sentBytes = 0
   deliveredBytes = 0
-  /** The payload that has come from the peer. */
+  /** Total payload bytes received from the peer. */
   receivedBytes = 0
   private readonly host: FlightHost
   private limitBytes: number
   /**
-   * The most of the limit that was used since the base was measured. A limit that doubles for a
-   * moment and falls back is no reason for a drain, which costs a round trip on a shared link.
+   * Peak usage of the limit since the base delay was measured. A limit that briefly doubles and
+   * falls back should not trigger a drain, which costs an RTT on a shared link.
    */
   private peakBytes = 0
   private markedBytes = 0
@@ -90,34 +98,35 @@ export class FlightLimit {
   private readonly queuesMs: number[] = []
   private tokens = MARKS_AT_ONCE
   private tokensMs = 0
-  /** `starting` lasts until the first queue; `probing` from the end of a drain until its pong. */
+  /** `starting` lasts until a queue first forms. `probing` lasts from a drain's end to its pong. */
   private phase: 'starting' | 'steady' | 'draining' | 'probing' = 'starting'
   private drainsToBytes = 0
-  /** Each pong lets one frame pass, so that sparse streams alone cannot starve the others. */
+  /** Each pong lets one frame through, so that sparse streams cannot starve bulk streams. */
   private hasTurn = false
 
-  /** With `Infinity` as the initial limit nothing is ever limited. */
+  /** An initial limit of `Infinity` disables limiting. */
   constructor(host: FlightHost, initialBytes: number) {
     this.host = host
     this.limitBytes = initialBytes
     this.pings = new Pings(host.writer, host.nowMs)
   }
 
-  /** Whether streams have to wait for a pong. */
+  /** True if streams must wait for a pong before sending more. */
   get isReached(): boolean {
     if (this.phase === 'draining') return true
     return this.sentBytes - this.deliveredBytes >= this.limitBytes && !this.hasTurn
   }
 
-  /** The largest payload of a frame. */
+  /** The current maximum payload size of a frame. */
   get frameBytes(): number {
     return Math.min(FRAME_BYTES_MAX, Math.floor(this.limitBytes / FRAMES_PER_LIMIT))
   }
 
   /**
-   * The round trip that a receive window has to cover; 0 before the first pong. Credit waits in the
-   * queue of this side. The peer's queue does not count: a larger window would only lengthen it.
-   * But a peer that limits its flight keeps that queue short, so a longer delay is the link's.
+   * The RTT that a receive window must cover, or 0 before the first pong. It includes this side's
+   * queue, where window updates wait. It excludes the peer's queue, which a larger window would
+   * only lengthen. However, a peer that limits its bytes in flight keeps that queue short, so any
+   * longer delay is attributed to the link.
    */
   get creditRttMs(): number {
     const { rttMs = 0, minRttMs, peerTellsClock } = this.pings
@@ -125,20 +134,20 @@ export class FlightLimit {
     return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
   }
 
-  /** Whether `creditRttMs` needs a ping, in case the round trip has changed during a transfer. */
+  /** True if `creditRttMs` needs a new ping, in case the RTT has changed during a transfer. */
   get isCreditRttOld(): boolean {
     const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
     return this.pings.peerTellsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
   }
 
-  /** Counts a frame that was written. A sparse one did not wait for the limit. */
+  /** Records a written frame. `isSparse` means that it bypassed the limit. */
   sent(byteCount: number, isSparse: boolean): void {
     this.sentBytes += byteCount
     this.hasTurn &&= isSparse
     this.markIfDue()
   }
 
-  /** Sends a ping, which marks the bytes before it. */
+  /** Sends a marker: a ping whose pong confirms delivery of all earlier bytes. */
   mark(nowMs: number): void {
     const { sentBytes, receivedBytes, limitBytes, pings } = this
     const flightBytes = sentBytes - this.deliveredBytes
@@ -154,7 +163,7 @@ export class FlightLimit {
     )
   }
 
-  /** A pong came. */
+  /** Handles a pong. */
   answered(value: number, peerClockMs: number, nowMs: number): void {
     const roundTrip = this.pings.answered(value, peerClockMs, nowMs)
     if (roundTrip === undefined || this.limitBytes === Infinity) return
@@ -172,13 +181,13 @@ export class FlightLimit {
 
   private adapt(roundTrip: RoundTrip<Mark>, nowMs: number): void {
     const { note: mark, rttMs } = roundTrip
-    // The pong of the next ping may overtake that of the probe, and then stands for it.
+    // The next ping's pong may overtake the probe's, in which case it serves as the probe.
     const endsDrain = this.phase === 'probing' && mark.followsDrain
     if (endsDrain) {
       this.phase = 'steady'
       this.peakBytes = 0
     }
-    // The first delay has nothing to be compared with.
+    // The first sample has no baseline to compare with.
     const isFirst = this.delays.latest === undefined
     this.delays.measured(roundTrip, endsDrain || mark.flightBytes === 0, nowMs)
     const { queueMs, pathMs, packetMs } = this.delays
@@ -199,21 +208,22 @@ export class FlightLimit {
   }
 
   /**
-   * The shortest queue of the last round. When both directions are full, pongs come in bunches and
-   * payload leaves in bursts, whose ends meet a queue although the link has been idle before them.
+   * Returns the minimum queueing delay of the last round. When both directions are saturated, pongs
+   * arrive in bunches and data leaves in bursts, whose tails see a queue although the link was idle
+   * just before.
    */
   private standingQueueMs(queueMs: number): number {
     if (this.queuesMs.push(queueMs) > MARKS_PER_LIMIT) this.queuesMs.shift()
     return Math.min(...this.queuesMs)
   }
 
-  /** Scales the bytes that were in flight at the mark. */
+  /** Updates the limit by applying `gain` to the bytes that were in flight at the marker. */
   private resize({ flightBytes, limitBytes, isDense }: Mark, gain: number): void {
     if (gain >= 1) {
       const usedBytes = isDense && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
       this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
     } else {
-      // Light traffic says little about the link, and a single stall must not undo everything.
+      // Light traffic says little about the link, and a single stall must not collapse the limit.
       const floorBytes = flightBytes < limitBytes / 2 ? INITIAL_FLIGHT_BYTES : LIMIT_BYTES_MIN
       const wantedBytes = Math.max(floorBytes, flightBytes * Math.max(gain, 1 / 4))
       this.limitBytes = Math.min(this.limitBytes, wantedBytes)
@@ -235,7 +245,7 @@ export class FlightLimit {
     const earned = ((nowMs - this.tokensMs) * MARKS_PER_SECOND) / 1_000
     this.tokens = Math.min(MARKS_AT_ONCE, this.tokens + Math.max(0, earned))
     this.tokensMs = nowMs
-    // Streams that wait need a pong to go on. That one doubles the limit, so it happens rarely.
+    // Blocked streams need a pong to continue. That pong doubles the limit, so this is rare.
     const isNeeded = pings.unansweredCount === 0 && unmarkedBytes >= limitBytes
     if (this.tokens < 1 && !isNeeded) return
     this.tokens -= 1

@@ -3,7 +3,7 @@ import { FLOOD_LIMITS, FloodGuard } from './flood-guard.ts'
 import type { FloodKind } from './flood-guard.ts'
 
 test.each(Object.entries(FLOOD_LIMITS) as [FloodKind, number][])(
-  'FloodGuard: %s: accepts %d between two ticks and refuses one more',
+  'FloodGuard: %s: allows %d per tick and rejects one more',
   (kind, max) => {
     const guard = new FloodGuard()
     for (let round = 0; round < 2; round++) {

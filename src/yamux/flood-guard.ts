@@ -1,34 +1,37 @@
 /**
- * Frames that cost the sender almost nothing, and the number of each kind that is accepted between
- * two ticks. Only what the peer chose to send counts. A flood ends the session for all its streams,
- * so nothing may count that a client or a service can make the peer send.
+ * Per-tick limits for frames that cost the sender almost nothing. Only frames that the peer itself
+ * chose to send count. A flood closes the session with all its streams, so frames that a client or
+ * service can make the peer send must never count.
  */
 export const FLOOD_LIMITS = {
   /**
-   * Each gets a response. Go peers send one every 30 s. A WebSocket counts its own pings and pongs.
+   * Pings, each of which needs a response. Go peers send one every 30 s. WebSocket pings and pongs
+   * are counted separately.
    */
   ping: 1_000,
-  /** SYNs that get RST. This kind and the next do not count with `peerOpensForClients`. */
+  /** SYNs that get RST. With `peerOpensForClients`, neither these nor cancellations count. */
   refusal: 10_000,
-  /** Streams that the peer opened and reset. Each has caused work for its owner. */
+  /** Streams that the peer opened and then reset, each of which caused work on this side. */
   cancellation: 10_000,
-  /** Frames without effect: empty, with very little credit, or for no stream and not late. */
+  /**
+   * Frames with no effect: empty, with very little credit, or for an unknown stream and not late.
+   */
   noop: 30_000,
   /**
-   * Reads from the transport that are too short for a frame header and contain bytes of a stream.
-   * The end of a payload does not count: Go peers send each payload, however small, by itself.
+   * Transport reads that are shorter than a frame header and contain stream data. The last bytes of
+   * a payload do not count, because Go peers write each payload separately, however small.
    */
   shortRead: 20_000,
   /**
-   * Short reads without bytes of a stream: parts of a header, or of a payload that is dropped; and
-   * empty frames of a WebSocket, unless they end a message with bytes.
+   * Short reads without stream data: parts of a header or of a dropped payload. Also empty
+   * WebSocket frames, unless they end a non-empty message.
    */
   idleShortRead: 2_500,
 } as const satisfies Record<string, number>
 
 export type FloodKind = keyof typeof FLOOD_LIMITS
 
-/** Counts cheap frames between two ticks, about a second apart. */
+/** Counts cheap frames per tick. Ticks are about a second apart. */
 export class FloodGuard {
   private counts: Record<FloodKind, number> = { ...NONE }
   private isClean = true
@@ -47,13 +50,13 @@ export class FloodGuard {
   }
 }
 
-/** A link that delivers nothing for so long has lost its session. */
+/** Frames cannot arrive later than this, because such a delay would have closed the session. */
 const LATE_MS = 60_000
 
 /**
- * The frames that may still arrive for streams that have ended on this side. The peer sent them
- * before it knew, so they are no flood. A stream that is reset adds the rest of its window. Each
- * late frame uses up its payload, and at least one byte.
+ * An allowance for frames that arrive for streams that this side has already closed. The peer sent
+ * them before it knew, so they are not a flood. Resetting a stream adds its remaining window to the
+ * allowance. Each late frame uses up its payload size, or at least one byte.
  */
 export class LateFrames {
   private bytes = 0
@@ -65,7 +68,7 @@ export class LateFrames {
     this.untilMs = nowMs + LATE_MS
   }
 
-  /** Returns false if the frame cannot have been on its way. */
+  /** Charges a frame to the allowance. Returns false if it cannot have been in flight. */
   explains(payloadBytes: number, nowMs: number): boolean {
     if (this.bytes <= 0 || nowMs > this.untilMs) return false
     this.bytes = Math.max(0, this.bytes - Math.max(1, payloadBytes))

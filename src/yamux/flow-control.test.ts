@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { LONG_STREAM_BYTES, ReceiveWindow, SendWindow } from './flow-control.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
-test('SendWindow: is the granted bytes minus the sent ones, at most 2^32 − 1', () => {
+test('SendWindow: equals granted minus sent bytes, capped at 2^32 − 1', () => {
   const step = fc.record({
     grant: fc.integer({ min: 0, max: UINT32_MAX }),
     share: fc.double({ min: 0, max: 1, noNaN: true }),
@@ -30,7 +30,9 @@ test('SendWindow: allows the last byte and asserts on one more', () => {
   expect(() => window.take(1)).toThrow('keeps to its window')
 })
 
-/** A window whose clock advances by `stepMs` with each look, so that it grows and shrinks. */
+/**
+ * Creates a window whose clock advances by `stepsMs` on each read, so that it grows and shrinks.
+ */
 function windowOf(stepsMs: Iterator<number>): ReceiveWindow {
   let nowMs = 0
   const clockMs = () => (nowMs += stepsMs.next().value)
@@ -39,7 +41,7 @@ function windowOf(stepsMs: Iterator<number>): ReceiveWindow {
 
 const STEPS_MS = fc.infiniteStream(fc.constantFrom(0, 10, 150, 5_000))
 
-test('ReceiveWindow: available, held and owed bytes always add up to its size', () => {
+test('ReceiveWindow: available, held and uncredited bytes always add up to its size', () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(400_000)), { size: 'large' })
   fc.assert(
     fc.property(STEPS_MS, steps, (stepsMs, moves) => {
@@ -70,7 +72,7 @@ test('ReceiveWindow: available, held and owed bytes always add up to its size', 
   )
 })
 
-test('ReceiveWindow: consuming all bytes always leaves credit, up to the largest window', () => {
+test('ReceiveWindow: the peer always has credit once all bytes are consumed, up to the maximum window', () => {
   fc.assert(
     fc.property(STEPS_MS, fc.infiniteStream(fc.nat()), (stepsMs, shares) => {
       const window = windowOf(stepsMs)
@@ -88,7 +90,7 @@ test('ReceiveWindow: consuming all bytes always leaves credit, up to the largest
   )
 })
 
-test('ReceiveWindow: on a near link it grows only for a stream that has proved long', () => {
+test('ReceiveWindow: on a low-latency link, grows only for a long stream', () => {
   const bytesPerMs = 200_000
   let consumed = 0
   const window = new ReceiveWindow({

@@ -3,15 +3,15 @@ import { windowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /**
- * The shortest round trip that the window of a long stream is sized for. Credit waits for a turn of
- * the event loop at each end, which the measured round trip of a near link leaves out. A smaller
- * window wakes both ends more often, and the transfer costs more CPU.
+ * The minimum RTT assumed when sizing a long stream's window. A window update waits for an
+ * event-loop iteration on each side, which the RTT measured on a low-latency link does not include.
+ * A smaller window wakes both sides more often and costs more CPU.
  */
 const LONG_STREAM_RTT_MS_MIN = 16
 
 /**
- * A stream is long once so many of its bytes were consumed. Before that, its speed may be that of
- * the kernel's buffers, which take megabytes at once even for a client that reads nothing.
+ * A stream counts as long once this many bytes have been consumed. Before that, its rate may only
+ * reflect kernel buffers, which absorb megabytes even if the client reads nothing.
  */
 export const LONG_STREAM_BYTES = 64 * 1024 * 1024
 
@@ -24,37 +24,39 @@ export class SendWindow {
   }
 
   take(byteCount: number): void {
-    assert(byteCount <= this.left, 'a sender keeps to its window')
+    assert(byteCount <= this.left, 'a sender stays within its window')
     this.left -= byteCount
   }
 
-  /** Adds credit of the peer. The sum is clamped, so that a peer cannot make it overflow. */
+  /** Adds credit from the peer. The sum is clamped so that a peer cannot overflow it. */
   grant(byteCount: number): void {
     this.left = Math.min(UINT32_MAX, this.left + byteCount)
   }
 }
 
-/** The services that a window needs from its session to fit its size. */
+/** What a receive window needs from its session to tune its size. */
 export interface WindowHost {
-  /** The round trip time of the link; 0 while it is unknown. */
+  /** The link's RTT, or 0 while unknown. */
   readonly rttMs: number
   readonly windowBytesMax: number
   clockMs(): number
-  /** Asks for memory beyond the initial window, or returns it if negative. False: there is none. */
+  /**
+   * Reserves memory beyond the initial window, or releases it if negative. Returns false if denied.
+   */
   growWindow(byteCount: number): boolean
 }
 
 /**
- * The bytes that the peer may still send on a stream, and the credit that it gets next.
+ * A stream's receive window: how much the peer may still send, and when it gets more credit.
  *
  *     ├──────────────────────────── sizeBytes ────────────────────────────┤
- *     │ left: peer may send │ arriving │ held: not consumed    │ owed │
+ *     │ left: peer may send │ arriving │ held: not consumed │ uncredited  │
  *            │ reserve ───────▶ │ deliver ─▶ │ consume ────────▶ │
- *            ◀──────────────── window update, once owed ≥ sizeBytes / 2 ─┘
+ *            ◀────────── window update, once uncredited ≥ sizeBytes / 2 ──┘
  *
- * Bytes move to the right only, and return by a window update. This limits the bytes of a stream
- * that this process holds. After each window's worth, the size follows the speed of the reader:
- * more credit makes it grow, and less makes it shrink.
+ * Bytes move only to the right, and return through a window update. This bounds how much of a
+ * stream the process buffers. After each full window, the size is tuned to the reader's speed:
+ * granting extra credit grows the window, and withholding some shrinks it.
  */
 export class ReceiveWindow {
   private readonly host: WindowHost
@@ -62,9 +64,9 @@ export class ReceiveWindow {
   private left = INITIAL_WINDOW_BYTES
   private held = 0
   private owed = 0
-  /** All consumed bytes that have returned to the peer as credit. */
+  /** Total consumed bytes that have been returned to the peer as credit. */
   private creditedBytes = 0
-  /** The bytes that were consumed since the window update at `timedFromMs`. */
+  /** Bytes consumed since the window update at `sampleStartMs`. */
   private timedBytes = 0
   private timedFromMs: number | undefined
 
@@ -72,7 +74,7 @@ export class ReceiveWindow {
     this.host = host
   }
 
-  /** The size beyond the initial one. */
+  /** How far the window has grown beyond its initial size. */
   get grownBytes(): number {
     return this.sizeBytes - INITIAL_WINDOW_BYTES
   }
@@ -87,7 +89,7 @@ export class ReceiveWindow {
     return this.held
   }
 
-  /** Reserves the bytes that a frame announces. Returns false if they exceed the window. */
+  /** Reserves the payload length from a frame header. Returns false if it exceeds the window. */
   reserve(byteCount: number): boolean {
     if (byteCount > this.left) return false
     this.left -= byteCount
@@ -113,7 +115,10 @@ export class ReceiveWindow {
     return credit
   }
 
-  /** Times a whole window, so that the pause of a reader that takes bursts is always included. */
+  /**
+   * Returns the change in window size. Measures over a whole window, so that a bursty reader's
+   * pauses are always included.
+   */
   private growthAfter(consumedBytes: number): number {
     const { host, sizeBytes, timedFromMs } = this
     this.creditedBytes += consumedBytes

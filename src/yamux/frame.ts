@@ -16,7 +16,7 @@ export const FrameType = { data: 0, windowUpdate: 1, ping: 2, goAway: 3 } as con
 
 export const Flag = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
 
-/** Type and flags of all frames without a payload that a session writes. */
+/** The type and flags of each kind of control frame that a session writes. */
 export const TypeAndFlags = {
   windowUpdate: FrameType.windowUpdate << 16,
   syn: (FrameType.windowUpdate << 16) | Flag.syn,
@@ -29,16 +29,17 @@ export const TypeAndFlags = {
 } as const
 
 /**
- * The reason of a reset, in the length field of a frame with RST, which has no meaning in the
- * specification. Other implementations add it to a window that is no longer used.
+ * The reason for a reset, sent in the length field of an RST frame, which the yamux spec leaves
+ * unused. Other implementations harmlessly add it to the closed stream's window.
  */
 export const ResetReason = { none: 0, declined: 1, ended: 2, forbidden: 3 } as const
 
-/** The reasons from here to 255 are this number plus the code of an HTTP/2 reset. */
+/** Reset reasons from this value to 255 encode this base plus an HTTP/2 error code. */
 export const RESET_CODE_BASE = 128
 
 /**
- * The reason for the end of a session. All codes except 0 end it at once, unknown ones included.
+ * The reason in a GoAway frame. Any code but 0, even an unknown one, closes the session
+ * immediately.
  */
 export const GoAwayCode = { normal: 0, protocolError: 1, internalError: 2 } as const
 export type GoAwayCode = (typeof GoAwayCode)[keyof typeof GoAwayCode]
@@ -46,12 +47,10 @@ export type GoAwayCode = (typeof GoAwayCode)[keyof typeof GoAwayCode]
 /** The number of bytes that each direction of a stream may send before the first window update. */
 export const INITIAL_WINDOW_BYTES = 262_144
 
-/** The maximum value of a header field. */
+/** The maximum value of a 32-bit field in a frame header. */
 export const UINT32_MAX = 0xff_ff_ff_ff
 
-/**
- * Writes frames to the transport. Called synchronously, in the order of the frames. Must not throw.
- */
+/** Writes frames to the transport. Called synchronously and in frame order. Must not throw. */
 export interface FrameWriter {
   /** Writes a frame without payload. `value` is its length field. */
   control(typeAndFlags: number, streamId: number, value: number): void
@@ -60,7 +59,7 @@ export interface FrameWriter {
 }
 
 /** Writes a header into `target` at `offset`, where HEADER_BYTES must be free. */
-// oxlint-disable-next-line max-params -- once per frame: an options object would be garbage
+// oxlint-disable-next-line max-params -- avoids allocating an options object per frame
 export function writeHeader(
   target: Uint8Array,
   offset: number,
@@ -73,7 +72,7 @@ export function writeHeader(
   writeUint32(target, offset + 8, length)
 }
 
-/* Shifts instead of a DataView, which would be another object for each chunk. */
+/* Uses shifts because a DataView would allocate an object per chunk. */
 
 export function readUint32(bytes: Uint8Array, offset: number): number {
   return (

@@ -15,12 +15,12 @@ function run(keepAlive: KeepAlive, fromMs: number, untilMs: number): Record<numb
   return pulses
 }
 
-test('KeepAlive: pings a silent peer after the interval and ends after the timeout', () => {
+test('KeepAlive: pings a silent peer after the interval and declares it dead after the timeout', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   expect(run(keepAlive, 1_000, 100_000)).toEqual({ 30_000: 'ping', 40_000: 'dead' })
 })
 
-test('KeepAlive: any byte answers a ping', () => {
+test('KeepAlive: any received byte counts as a reply to a ping', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   run(keepAlive, 1_000, 39_000)
   keepAlive.heard(39_500)
@@ -44,15 +44,15 @@ test('KeepAlive: time during which this process was suspended does not count', (
 })
 
 test.each(Object.entries(WATCHFUL_KEEP_ALIVE))(
-  'KeepAlive: the %s finds a silent peer within 10 s',
+  'KeepAlive: the %s detects a silent peer within 10 s',
   (_, { keepAliveIntervalMs, keepAliveTimeoutMs }) => {
-    // The last byte comes right behind a tick, which is the worst case.
+    // The last byte arrives just after a tick, which is the worst case.
     const keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, 1)
     expect(Object.values(run(keepAlive, 1_000, 10_000))).toEqual(['ping', 'dead'])
   },
 )
 
-/** When the first of `count` listeners' sessions ends, whose peer falls silent for all at once. */
+/** Returns when the first of `count` sessions times out after all their peers go silent at once. */
 function firstEndMs(count: number): number {
   const strain = new Strain()
   const all = Array.from({ length: count }, () => new KeepAlive(5_000, 3_000, 0, strain))
@@ -61,11 +61,11 @@ function firstEndMs(count: number): number {
   }
 }
 
-test('KeepAlive: a peer that is silent on many sessions at once gets 20 s more', () => {
+test('KeepAlive: the timeout grows by 20 s when many sessions are silent at once', () => {
   expect([SIGNS_PER_SECOND - 1, SIGNS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
 })
 
-test('KeepAlive: under strain it pings a third as often, and as before when that has faded', () => {
+test('KeepAlive: pings a third as often during overload, and normally once the overload has decayed', () => {
   const strain = new Strain()
   const keepAlive = new KeepAlive(5_000, 3_000, 0, strain)
   strain.note(15_000)
@@ -78,7 +78,7 @@ test('KeepAlive: under strain it pings a third as often, and as before when that
   })
 })
 
-test('Strain: signs count for a second, and it fades evenly', () => {
+test('OverloadDetector: counts signals per second, and the level decays linearly', () => {
   const strain = new Strain()
   for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(0)
   for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(1_000)
@@ -87,7 +87,7 @@ test('Strain: signs count for a second, and it fades evenly', () => {
   expect([0, 0.5, 1, 2].map((part) => strain.level(1_000 + part * FADE_MS))).toEqual([1, 0.5, 0, 0])
 })
 
-test('KeepAlive: late ticks of many sessions are strain', () => {
+test('KeepAlive: late ticks on many sessions signal overload', () => {
   const strain = new Strain()
   for (let i = 0; i < SIGNS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
   expect(strain.level(1_500)).toBe(1)

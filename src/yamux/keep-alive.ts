@@ -1,45 +1,49 @@
 import type { Strain } from './strain.ts'
 
-/** The action that a tick asks for: none, a ping, or to stop relying on the peer. */
+/** What to do after a tick: nothing, send a ping, or treat the peer as unresponsive. */
 export type Pulse = 'quiet' | 'ping' | 'dead'
 
 /** Ticks come once a second. A much longer gap means that this process was suspended. */
 const TICK_MS_MAX = 2_000
 
-/** A side that receives payload is silent for no longer, plus a tick: less than any peer waits. */
+/**
+ * While receiving data, send something at least this often, plus a tick. Below any peer's timeout.
+ */
 const RECEIPT_MS = 2_000
 
-/** A tick after so long shows that the event loop of this process is slow. */
+/** A gap this long between ticks means that this process's event loop is lagging. */
 const LATE_TICK_MS = 1_300
 
-/** Under full strain the interval is longer by this factor, and the timeout by this time. */
+/**
+ * At full overload, the interval is multiplied by this factor and the timeout grows by this time.
+ */
 const STRAINED_INTERVALS = 3
 const STRAINED_EXTRA_MS = 20_000
 
 /**
- * Detects a dead peer by its silence. Any byte counts, not only the response to a ping, which may
- * wait behind a megabyte of data on a slow line. So a busy session sends no pings, and the pings
- * that Go peers send every 30 s are enough for an idle one.
+ * Detects a dead peer by its silence. Any received byte counts as a sign of life, because a pong
+ * may be queued behind a megabyte of data on a slow link. A busy session therefore sends no pings,
+ * and an idle one needs none if a Go peer pings every 30 s.
  *
- *     heard ── intervalMs of silence ──▶ ping ── timeoutMs of silence ──▶ dead
+ *     alive ── intervalMs of silence ──▶ ping ── timeoutMs of silence ──▶ dead
  *       ▲                                 │
  *       └──────────── any byte ───────────┘
  *
- * The ping of a side that only sends waits behind its own payload. Therefore the side that receives
- * the payload pings too, unless it has sent something else.
+ * If one side only sends, its pings queue behind its own data. So the receiving side also pings,
+ * unless it has sent something else.
  */
 export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
   private readonly strain: Strain | undefined
-  /** When the last byte of the peer came; at first, when the session began. */
+  /** When the last byte arrived from the peer. Initially the session's start time. */
   heardMs: number
   private tickedMs: number
   private spokeMs: number
   private hasNewPayload = false
   private isWaiting = false
   private isDead = false
-  /** The time since the ping, without time during which this process was suspended. */
+  /** Time since the ping, excluding time during which this process was suspended. */
   private waitedMs = 0
 
   constructor(intervalMs: number, timeoutMs: number, nowMs: number, strain?: Strain) {
@@ -61,7 +65,7 @@ export class KeepAlive {
     this.hasNewPayload = true
   }
 
-  /** This side has sent something at that time. */
+  /** Records that this side sent something at `atMs`. */
   spoke(atMs: number): void {
     this.spokeMs = Math.max(this.spokeMs, atMs)
   }
@@ -71,7 +75,7 @@ export class KeepAlive {
     this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.tickedMs, TICK_MS_MAX)
     this.tickedMs = nowMs
-    // A session may outlast the verdict by minutes, and is no sign of strain for so long.
+    // A dead session may linger for minutes, and must not signal overload all that time.
     if (this.isDead) return 'dead'
     if (this.isWaiting || elapsedMs >= LATE_TICK_MS) this.strain?.sign(nowMs)
     const strain = this.strain?.level(nowMs) ?? 0

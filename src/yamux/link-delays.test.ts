@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { LinkDelays } from './link-delays.ts'
 
-/** The bytes needed after two probes, and then a mark behind 100 bytes a millisecond. */
+/**
+ * Returns `neededBytes` after two probes and then a marker at a rate of 100 bytes per millisecond.
+ */
 function neededAfter(firstMs, secondMs) {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, rttMs) => {
@@ -14,29 +16,29 @@ function neededAfter(firstMs, secondMs) {
   return delays.neededBytes
 }
 
-test('LinkDelays: while probes agree, the link needs only what its path holds', () => {
+test('LinkDelays: while probes agree, the link needs only its bandwidth-delay product', () => {
   expect(neededAfter(495, 500)).toBe(100 * 500)
 })
 
-test.each([30, 900])('LinkDelays: after a probe of %i ms, one of 500 shows a shared link', (ms) => {
+test.each([30, 900])('LinkDelays: a 500 ms probe after a %i ms probe indicates a shared link', (ms) => {
   expect(neededAfter(ms, 500)).toBeGreaterThan(2 * 100 * 500)
 })
 
-test('LinkDelays: the steps of single packets on a slow link earn no allowance', () => {
+test('LinkDelays: per-packet delay steps on a slow link do not count as jitter', () => {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, arrivedMs, isProbe = false) => {
     const note = { sentBytes, after: delays.latest }
     const delayMs = arrivedMs - sentMs
     delays.measured({ note, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
   }
-  // At 4 bytes a millisecond, a mark arrives when its packet of 1,448 bytes is whole.
+  // At 4 bytes per millisecond, a marker arrives once its whole 1,448-byte packet has.
   const arrivalOf = (sentBytes) => 300 + Math.ceil(sentBytes / 1_448) * 362
   answer(0, 0, 300, true)
   for (let bytes = 4_000; bytes <= 60_000; bytes += 1_000) {
     answer(bytes, (bytes - 4_000) / 4, arrivalOf(bytes))
   }
   expect(delays.neededBytes).toBeLessThan(4_096)
-  // This probe shares its packet with the payload behind it.
+  // This probe shares its packet with the payload that follows it.
   answer(60_000, 16_000, 16_662, true)
   expect(delays.neededBytes).toBeLessThan(6_000)
 })

@@ -17,47 +17,47 @@ import { StreamSender } from './stream-sender.ts'
 import type { SenderStream } from './stream-sender.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
-/** Writes the frames of a stream, and reports streams that this side reset. */
+/** Writes a stream's frames, and is notified when this side resets a stream because of an error. */
 export interface StreamWriter extends FrameWriter {
   /**
-   * The time on the clock of `nowMs`, for measurements of the link that begin in a call of a
-   * stream. Without it they use the last `nowMs`.
+   * Returns the current time on the same clock as `nowMs`, for link measurements that start inside
+   * a stream method. If omitted, they use the last `nowMs`.
    */
   clockMs?(): number
   gaveUp?(error: YamuxError): void
 }
 
-/** Shared by the streams of a session. */
+/** State and services shared by all streams in a session. */
 export interface StreamHost extends WindowHost {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly gate: AckBacklog
   readonly line: SendScheduler
   readonly late: LateFrames
-  /** The time of the last call from the host, in milliseconds. */
+  /** The timestamp passed in the most recent call from the host, in milliseconds. */
   readonly nowMs: number
-  /** Counts unconsumed bytes. More of them may evict any stream, also the caller. */
+  /** Adjusts the unconsumed byte count. An increase may evict any stream, including the caller. */
   hold(byteCount: number): void
-  /** Reports that a stream is finished: it only waits for its peer. */
+  /** Reports that a stream is finished and is only waiting for its peer. */
   finished(): void
-  /** Forgets a stream that was closed or reset. */
+  /** Removes a stream that was closed or reset. */
   forget(streamId: number, wasFinished: boolean): void
 }
 
 /**
- * Keeping a frame below this size costs far more memory than its payload. A user that is behind
- * gets so many of them one by one. Further ones are joined, and wait until they fill a piece, the
- * user has caught up, or the next tick comes: the user may be waiting for more bytes.
+ * Buffering a frame below this size costs far more memory than its payload. A slow consumer gets up
+ * to TINY_FRAMES_MAX of them individually. Further ones are coalesced until they fill a buffer, the
+ * consumer catches up, or the next tick occurs, since the consumer may be waiting for more bytes.
  */
 const TINY_BYTES = 16
 const TINY_FRAMES_MAX = 1_024
 
-/** ACK, confirmation, FIN and RST may all cross the frame with which this side ends a stream. */
+/** The peer's ACK, confirmation, FIN and RST may all be in flight when this side ends a stream. */
 const LATE_CONTROL_FRAMES = 4
 
 /**
- * A stream inside its session. Calls of its user and frames of the peer both go through the table
- * in stream-state.ts. The sender handles outgoing bytes.
+ * The session's implementation of a stream. Both local calls and the peer's frames drive the state
+ * table in stream-state.ts. StreamSender handles outgoing bytes.
  */
 export class MuxStream implements Stream, Opener, SenderStream, Holder {
   readonly id: number
@@ -69,18 +69,18 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   private handler: StreamHandler | undefined
   private state: StreamState
   private received = 0
-  /** Created when the user falls behind. */
+  /** Coalesces tiny frames. Created when the consumer falls behind. */
   private pieces: SmallPieces | undefined
   private hasSlot = false
   private hasConfirmed = false
-  /** FIN follows the written bytes, and received bytes are dropped. */
+  /** Set by `finish`: FIN follows the written bytes, and received bytes are dropped. */
   private isFinishing = false
-  /** That FIN was sent, or the peer has closed the stream: nothing is in flight on the stream. */
+  /** Nothing is in flight: the FIN from `finish` was sent, or the peer fully closed the stream. */
   private isFinished = false
-  /** The time at which the stream is reset unless the peer sends something; see `tick`. */
+  /** When the stream is reset unless the peer sends something first. See `tick`. */
   private deadlineMs = Infinity
 
-  /** `idle`: opened on this side. `offered`: opened by the peer. */
+  /** `state` is `idle` for a stream opened locally, and `offered` for one opened by the peer. */
   constructor(host: StreamHost, id: number, state: 'idle' | 'offered') {
     this.host = host
     this.id = id
@@ -117,12 +117,12 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     return this.isClosed ? 0 : this.receiveWindow.heldBytes
   }
 
-  /** Whether the peer does not know the stream yet, and its frames are for an unknown one. */
+  /** True until the SYN is sent. Until then, frames with this ID are for an unknown stream. */
   get isIdle(): boolean {
     return this.state === 'idle'
   }
 
-  // Calls of the user.
+  // Stream: called by the consumer.
 
   attach(handler: StreamHandler): void {
     this.handler = handler
@@ -182,9 +182,9 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.receiveWindow.heldBytes === this.pieces?.gatheredBytes) this.passGathered()
   }
 
-  // Frames of the peer.
+  // Frames from the peer.
 
-  /** Any frame of the peer counts as ACK. */
+  /** Called for every frame from the peer, since any frame counts as an ACK. */
   answered(): void {
     if (this.state !== 'opening' && this.state !== 'openingEnded') return
     this.advance('answered')
@@ -194,14 +194,14 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.handler?.opened?.()
   }
 
-  /** A data frame begins. Returns false if it exceeds the window. */
+  /** Reserves window space at the start of a data frame. Returns false if it exceeds the window. */
   reserve(byteCount: number): boolean {
     return this.receiveWindow.reserve(byteCount)
   }
 
   /**
-   * A part of a payload. It is dropped after `finish`, and after the peer's FIN: a Go program may
-   * close a stream while it writes to it, which must not end the session.
+   * Delivers a chunk of payload. It is dropped after `finish` or after the peer's FIN, because a Go
+   * peer may close a stream while still writing to it, which must not close the session.
    */
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
@@ -219,7 +219,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (piece !== undefined && !this.isClosed) this.handler?.data(piece)
   }
 
-  /** A window update without credit. Returns false if it is not the first one. */
+  /** Handles a zero-credit window update (a confirmation). Returns false if it is a duplicate. */
   peerConfirmed(): boolean {
     if (this.hasConfirmed) return false
     this.hasConfirmed = true
@@ -229,11 +229,11 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
 
   granted(byteCount: number): void {
     this.sender.granted(byteCount)
-    // The credit shows that the peer still delivers received bytes.
+    // New credit shows that the peer is still delivering the bytes it received.
     if (this.isFinishing && !this.isClosed) this.renewHalfClose()
   }
 
-  /** The peer's FIN, after its data. Returns false for a second one. */
+  /** Handles the peer's FIN. Returns false if it is a duplicate. */
   peerFin(): boolean {
     this.passGathered()
     if (this.isClosed) return true
@@ -243,7 +243,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     else this.advance('peerFin')
     this.handler?.end()
     if (this.host.config.peerHalfCloses !== false || this.isClosed) return true
-    // The peer has closed the whole stream: what this side still writes has no reader.
+    // The peer cannot half-close, so nothing will read what this side writes from now on.
     const { handler } = this
     this.finish()
     this.countAsFinished()
@@ -251,7 +251,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     return true
   }
 
-  /** `hasAnswered`: the peer accepted the stream, with this frame at the latest. */
+  /** Handles the peer's RST. `hasAck` means that the frame also carried an ACK. */
   peerRst(hasAnswered: boolean, reason: number, text?: string): void {
     this.passGathered()
     if (this.isClosed) return
@@ -263,17 +263,17 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.handler?.reset(new YamuxError(code, text, { resetCode }))
   }
 
-  // Calls of the session.
+  // Called by the session.
 
-  /** The owner accepted the stream: sends ACK. */
+  /** Sends ACK once the stream has been accepted. */
   acknowledge(): void {
     if (this.state !== 'offered') return
-    assert(this.handler !== undefined, 'an accepted stream is given a handler at once')
+    assert(this.handler !== undefined, 'an accepted stream has a handler')
     this.advance('ackSent')
     this.host.writer.control(TypeAndFlags.ack, this.id, 0)
   }
 
-  /** Resets the stream for a reason of this side, and reports it to the user. */
+  /** Resets the stream because of a local error, and notifies the handler. */
   fail(error: YamuxError): void {
     if (this.isClosed) return
     this.sendRst(ResetReason.none, error.message)
@@ -287,7 +287,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.fail(new YamuxError(code, `unread bytes exceed ${name}`, { client: this.client }))
   }
 
-  /** Ends the stream without a frame to the peer. */
+  /** Aborts the stream locally, without sending a frame to the peer. */
   lose(error: YamuxError): void {
     if (this.isClosed) return
     this.leave('aborted')
@@ -305,15 +305,15 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
   }
 
-  /** A slot for a SYN is free. */
+  /** Called when a backlog slot is free for this stream's SYN. */
   openNow(): void {
     this.flushOpen()
     this.sender.resume()
   }
 
-  // Calls of the sender.
+  // Called by StreamSender.
 
-  /** Whether a data frame may be sent. The first one carries SYN. */
+  /** Returns true if a data frame may be sent. The first one carries SYN. */
   ensureOpened(): boolean {
     if (this.state === 'offered') this.acknowledge()
     return this.state !== 'idle' || this.claimSlot()
@@ -329,7 +329,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.isFinishing) this.renewHalfClose()
   }
 
-  /** Sends FIN in its own frame: Go peers process the FIN of a data frame before its payload. */
+  /** Sends FIN in its own frame, because Go peers process a data frame's FIN before its payload. */
   sendFin(): void {
     if (this.state === 'idle') this.sendSyn()
     this.host.writer.control(TypeAndFlags.fin, this.id, 0)
@@ -381,7 +381,10 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     return reason === ResetReason.ended && this.peerEnded ? 'ended' : 'reset'
   }
 
-  /** Peers that know `ended` get it after FIN. Others get time to deliver the received bytes. */
+  /**
+   * Completes `finish` after FIN. Sends `ended` if the peer supports it, and otherwise gives the
+   * peer time to deliver what it has received.
+   */
   private finishNow(): void {
     const hasSentFin = this.state === 'localEnded' || this.state === 'openingEnded'
     if (!this.isFinishing || !hasSentFin) return
@@ -411,7 +414,9 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.host.gate.release()
   }
 
-  /** Extends the life of a half-closed stream after any activity: a response may take hours. */
+  /**
+   * Restarts a half-closed stream's idle timeout on any activity, since a response may take hours.
+   */
   private renewHalfClose(): void {
     if (this.state !== 'localEnded' && !this.isFinishing) return
     const { finishTimeoutMs, halfCloseTimeoutMs } = this.host.config
@@ -425,7 +430,9 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.state = next
   }
 
-  /** Closes the stream. The slot is released last, because that opens other streams. */
+  /**
+   * Closes the stream. The backlog slot is released last, because releasing it opens other streams.
+   */
   private leave(event: StreamEvent): void {
     const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.leftBytes : 0
     this.host.late.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)

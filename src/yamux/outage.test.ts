@@ -18,7 +18,7 @@ class Outage extends World {
   silent = (): void => void this.told.push('silent')
   resumed = (): void => void this.told.push('resumed')
 
-  /** So long passes, in which the peer is heard each second. */
+  /** Advances time by `durationMs`, with the peer sending something every second. */
   passHeard(durationMs: number): void {
     for (let ms = 0; ms < durationMs; ms += 1_000) {
       this.peer('Ping|SYN 0 7')
@@ -34,7 +34,7 @@ function silentWithStream() {
   return { world, stream, events }
 }
 
-test('a silent session opens no streams, and keeps its own until the second timer', () => {
+test('a silent session opens no new streams, and keeps existing ones until the outage timeout', () => {
   const { world, events } = silentWithStream()
   expect([world.told, world.session.canOpen]).toEqual([['silent'], false])
   expect(world.takeSent().at(-1)).toBe('Ping|SYN 0 1')
@@ -45,7 +45,7 @@ test('a silent session opens no streams, and keeps its own until the second time
   expect(world.told).toEqual(['silent'])
 })
 
-test('only the pong ends a silence, so that a GoAway of the outage is known by then', () => {
+test('only the pong ends an outage, so a GoAway sent during it is processed first', () => {
   const { world, events } = silentWithStream()
   world.peer('Data 2 late', `Ping|ACK 0 ${2 ** 31 + 1}`)
   expect([events, world.told, world.session.canOpen]).toEqual([['data late'], ['silent'], false])
@@ -53,7 +53,7 @@ test('only the pong ends a silence, so that a GoAway of the outage is known by t
   expect([world.told, world.session.canOpen]).toEqual([['silent', 'resumed'], true])
 })
 
-test('each outage has the whole time', () => {
+test('the outage timeout restarts for each outage', () => {
   const { world } = silentWithStream()
   world.pass(KEPT_MS - 1_000)
   world.peer(PONG)
@@ -61,7 +61,7 @@ test('each outage has the whole time', () => {
   expect([world.told, world.ends]).toEqual([['silent', 'resumed', 'silent'], []])
 })
 
-test('a peer that sends all but the pong cannot prolong the time', () => {
+test('a peer that sends everything but the pong cannot extend the outage timeout', () => {
   const { world } = silentWithStream()
   world.passHeard(KEPT_MS)
   expect(world.ends).toEqual(['keep-alive-timeout'])
@@ -79,14 +79,14 @@ test.each([
       world.session.endAtSilence()
     },
   ],
-])('silence ends a session at once if %s', (_, config, prepare) => {
+])('an unresponsive peer closes the session immediately if %s', (_, config, prepare) => {
   const world = new Outage(config)
   prepare(world)
   world.pass(NOTICED_MS)
   expect([world.told, world.ends]).toEqual([[], ['keep-alive-timeout']])
 })
 
-test('a silent session ends with its last stream, or when its owner waits no more', () => {
+test('a silent session closes with its last stream, or when endAtSilence is called', () => {
   const [first, second] = [silentWithStream(), silentWithStream()]
   first.stream.reset()
   first.world.pass(1_000)
@@ -97,7 +97,7 @@ test('a silent session ends with its last stream, or when its owner waits no mor
   ])
 })
 
-test('streams hear of the silence and may leave; those that were never sent are refused', () => {
+test('streams are notified of an outage and may reset, and unsent streams are refused', () => {
   const world = new Outage()
   const [leaving] = world.openAcked()
   const [, unsent] = world.open()
@@ -122,7 +122,7 @@ test.each([
       stream.write(windowful)
     },
   ],
-])('no %s during a silence or just after it, but later', (code, open, act) => {
+])('no %s fires during or just after an outage, but it does later', (code, open, act) => {
   const world = new Outage()
   world.peer('Ping|SYN 0 7')
   const [stream, events] = open(world)
@@ -135,7 +135,7 @@ test.each([
   expect(events).toEqual([code])
 })
 
-test('silent sessions are no strain, which would slow down the keep-alive of all others', () => {
+test("silent sessions do not signal overload, which would slow down other sessions' keep-alive", () => {
   const strain = new Strain()
   const worlds = Array.from({ length: SIGNS_PER_SECOND }, () => new Outage({ strain }))
   for (const world of worlds) world.openAcked()

@@ -2,37 +2,41 @@ import { TypeAndFlags, UINT32_MAX } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 
 /**
- * This bit of a ping's value asks for the peer's clock, which comes back in the stream id of the
- * pong. Other implementations count their pings from 0, and echo the value with stream id 0.
+ * This bit in a ping's value requests the peer's clock, which is returned in the pong's stream ID.
+ * Other implementations number their pings from 0, and echo the value with stream ID 0.
  */
 const ASKS_CLOCK = 0x80_00_00_00
 
-/** Further pings repeat the last one, so that a peer that never answers fills no memory. */
+/**
+ * Beyond this many, pings reuse the last value, so a peer that never answers cannot exhaust memory.
+ */
 const UNANSWERED_MAX = 32
 
-/** A ping that was answered. */
+/** The measurements from an answered ping. */
 export interface RoundTrip<Note> {
-  /** The note that was kept with the ping. */
+  /** The caller's data that was stored with the ping. */
   readonly note: Note
   readonly rttMs: number
   /**
-   * The time to the peer, plus an unknown constant. From a peer that tells no clock it is the
-   * round trip, and so includes queues on the way back.
+   * The one-way delay to the peer, plus an unknown clock offset. If the peer does not report its
+   * clock, this is the RTT, which includes queues on the return path.
    */
   readonly delayMs: number
 }
 
-/** The pings of a session in both directions, and the round trip times that they show. */
+/** Sends and answers a session's pings, and tracks the RTT. */
 export class Pings<Note> {
-  /** The round trip time of the last ping; undefined before the first pong. */
+  /** The most recent RTT, or undefined before the first pong. */
   rttMs: number | undefined
-  /** The round trip time over all pings, the last ones weighing most (RFC 6298 §2). */
+  /** The exponentially weighted moving average of the RTT (RFC 6298 §2). */
   smoothedRttMs: number | undefined
-  /** The lowest round trip time since the link was last idle. */
+  /** The minimum RTT since the link was last idle. */
   minRttMs = Infinity
-  /** Whether the last pong had a clock. Such a peer limits its own bytes in flight. */
+  /**
+   * Whether the last pong included a clock. Peers that send one also limit their bytes in flight.
+   */
   peerTellsClock = false
-  /** When the last ping was sent; at first the start of the session. */
+  /** When the last ping was sent. Initially the session's start time. */
   sentMs: number
   private readonly writer: FrameWriter
   private readonly startMs: number
@@ -54,7 +58,7 @@ export class Pings<Note> {
     return this.unanswered.length >= UNANSWERED_MAX
   }
 
-  /** Since when a pong is awaited and none has come; Infinity if none is awaited. */
+  /** When the current wait for a pong began, or Infinity if no ping is outstanding. */
   get awaitedSinceMs(): number {
     return Math.max(this.unanswered[0]?.sentMs ?? Infinity, this.answeredMs)
   }
@@ -68,18 +72,20 @@ export class Pings<Note> {
     this.writer.control(TypeAndFlags.ping, 0, this.value)
   }
 
-  /** Answers a ping of the peer. */
+  /** Answers a ping from the peer. */
   answer(value: number, nowMs: number): void {
     const clock = value < ASKS_CLOCK ? 0 : 1 + (Math.floor(nowMs - this.startMs) % UINT32_MAX)
     this.writer.control(TypeAndFlags.pong, clock, value)
   }
 
-  /** The last round trip met no payload in either direction: lower ones were of another route. */
+  /** Resets the minimum RTT after a ping on an idle link. Any lower RTT was from another route. */
   wasIdle(): void {
     this.minRttMs = this.rttMs ?? Infinity
   }
 
-  /** A pong came. It answers earlier pings too: Go peers may answer out of order. */
+  /**
+   * Handles a pong. It also settles all earlier pings, because Go peers may answer out of order.
+   */
   answered(value: number, peerClockMs: number, nowMs: number): RoundTrip<Note> | undefined {
     const index = this.unanswered.findIndex((ping) => ping.value === value)
     const ping = this.unanswered.splice(0, index + 1).at(-1)

@@ -1,7 +1,7 @@
-/** The longest text of a reset; the rest is cut off. */
+/** Maximum length of a reset's reason string. Longer strings are truncated. */
 export const RESET_TEXT_MAX = 255
 
-/** The payload of a data frame with RST: the ResetReason, and a text for people in Latin-1. */
+/** Encodes the payload of an RST data frame: the ResetReason byte, then a Latin-1 reason string. */
 export function encodeReset(reason: number, text: string): Uint8Array {
   const bytes = new Uint8Array(1 + Math.min(text.length, RESET_TEXT_MAX))
   bytes[0] = reason
@@ -9,9 +9,9 @@ export function encodeReset(reason: number, text: string): Uint8Array {
   return bytes
 }
 
-/** Gathers the payload of such a frame, which comes in pieces. */
+/** Collects the payload of an RST data frame, which may arrive in chunks. */
 export class ResetText<Target> {
-  /** The stream that is reset when the payload is complete. */
+  /** The stream to reset once the payload is complete. */
   readonly target: Target
   reason: number | undefined
   text = ''
@@ -28,7 +28,7 @@ export class ResetText<Target> {
   }
 }
 
-/** Logs must not contain control characters. */
+/** Replaces control characters with spaces, because the string is logged. */
 function shown(byte: number): string {
   const isControl = byte < 0x20 || (byte >= 0x7f && byte < 0xa0)
   return isControl ? ' ' : String.fromCharCode(byte)

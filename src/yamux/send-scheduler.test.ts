@@ -19,7 +19,7 @@ function sender(line: SendScheduler, log: string[], name: string, turns: number)
   return self
 }
 
-test('SendScheduler: streams take turns, one share each, until all are done', () => {
+test('SendScheduler: serves streams round robin until all are done', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
@@ -31,7 +31,7 @@ test('SendScheduler: streams take turns, one share each, until all are done', ()
   expect(line.isBusy).toBe(false)
 })
 
-test('SendScheduler: a full transport interrupts the round, which then continues in order', () => {
+test('SendScheduler: a full transport pauses the round, which later resumes in order', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
@@ -51,7 +51,7 @@ test('SendScheduler: a full transport interrupts the round, which then continues
   expect(log).toEqual(['a', 'full', 'c', 'a'])
 })
 
-test('SendScheduler: a turn that reports free space starts no nested round', () => {
+test('SendScheduler: clearing congestion from inside takeTurn does not start a nested round', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
@@ -83,7 +83,7 @@ test('SendScheduler: reports a stall only if the transport accepts nothing', () 
   expect(log).toEqual(['a stalled'])
 })
 
-test('SendScheduler: a stream that left gets no turn', () => {
+test('SendScheduler: skips a stream that has left the queue', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)

@@ -1,23 +1,23 @@
 import type { FlightLimit } from './flight-limit.ts'
 
-/** A stream that waits for the link. */
+/** A stream that is waiting to send. */
 export interface Sender {
-  /** Sends one frame, and joins again if more is left. */
+  /** Sends one frame, and rejoins the queue if there is more to send. */
   takeTurn(): void
-  /** The link carried nothing for too long. */
+  /** Called when the connection has made no progress for too long. */
   stalled(): void
 }
 
 /**
- * Shares the link fairly among the streams that wait for it: one frame each, in turn.
+ * Shares the link fairly among waiting streams: round robin, one frame each.
  *
- *              ┌──────── wants more: to the back ─────────┐
+ *              ┌──────── more to send: to the back ───────┐
  *              ▼                                          │
  *     join ─▶ [ stream ][ stream ][ stream ] ─ front ─▶ takeTurn ─▶ link
  *                                                   until it is full
  *
- * The link is full at the limit of bytes in flight, or when the transport takes no more. A stream
- * that finds no other one waiting, and the link free, may send at once.
+ * The link is full when the in-flight limit is reached or the transport accepts no more. If the
+ * link is free and no other stream is waiting, a stream may send immediately.
  */
 export class SendScheduler {
   readonly flight: FlightLimit
@@ -25,7 +25,7 @@ export class SendScheduler {
   private readonly stallTimeoutMs: number
   private congested = false
   private isRunning = false
-  /** The time at which the full transport last accepted bytes. */
+  /** When the congested transport last accepted bytes. */
   private movedMs = 0
 
   constructor(flight: FlightLimit, stallTimeoutMs: number) {
@@ -38,12 +38,12 @@ export class SendScheduler {
     return this.congested
   }
 
-  /** Whether the link is full. */
+  /** True if the transport is full or the in-flight limit is reached. */
   get isFull(): boolean {
     return this.congested || this.flight.isReached
   }
 
-  /** Whether a stream must wait: the link is full, or others wait already. */
+  /** True if a stream must queue, because the link is full or other streams are waiting. */
   get isBusy(): boolean {
     return this.isFull || this.line.size > 0
   }
@@ -60,14 +60,14 @@ export class SendScheduler {
     this.line.delete(sender)
   }
 
-  /** Reports whether the transport is full. A repeated `true` means that it accepted some bytes. */
+  /** Sets whether the transport is full. Repeating `true` signals that it accepted some bytes. */
   setCongested(congested: boolean, nowMs: number): void {
     this.congested = congested
     this.movedMs = nowMs
     if (!congested) this.run()
   }
 
-  /** Reports a stall to the waiting streams. */
+  /** Notifies the waiting streams if the stall timeout has elapsed. */
   tick(nowMs: number): void {
     const { congested, flight } = this
     const sinceMs = congested ? this.movedMs : flight.pings.awaitedSinceMs
@@ -79,7 +79,7 @@ export class SendScheduler {
   run(): void {
     if (this.isRunning) return
     this.isRunning = true
-    // A loop over a Set includes members that are added meanwhile, at its end.
+    // Iterating a Set also visits members that are added during the loop.
     for (const sender of this.line) {
       if (this.isFull) break
       this.line.delete(sender)

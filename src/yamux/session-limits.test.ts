@@ -4,9 +4,9 @@ import { frameOf, World, zeros } from '../../test/support/yamux-world.ts'
 import { FLOOD_LIMITS } from './flood-guard.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES } from './frame.ts'
 
-// Each limit at its maximum and one beyond.
+// Tests each limit at its maximum and one above it.
 
-test('Session: streamsMax counts the streams of both sides', () => {
+test('Session: streamsMax counts streams opened by either side', () => {
   const world = new World({ streamsMax: 2 })
   world.peer('WindowUpdate|SYN 1 0')
   const [own] = world.open()
@@ -19,7 +19,7 @@ test('Session: streamsMax counts the streams of both sides', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 5 0'])
 })
 
-test('Session: beyond heldBytesMax, the client that holds most loses a stream', () => {
+test('Session: beyond heldBytesMax, evicts a stream of the client that holds the most', () => {
   const world = new World({ heldBytesMax: 1_000, heldBytesName: 'x', peerReadsReasons: true })
   const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]
   first.client = 'a'
@@ -32,7 +32,7 @@ test('Session: beyond heldBytesMax, the client that holds most loses a stream', 
   expect(world.takeSent()).toEqual([`Data|RST 2 ${1 + 'unread bytes exceed x'.length} bytes`])
 })
 
-test('Session: copies small parts of large chunks for a slow consumer', () => {
+test('Session: copies small slices of large chunks for a slow consumer', () => {
   const world = new World()
   const [stream] = world.openAcked()
   const sizes: number[] = []
@@ -54,7 +54,7 @@ test.each([
   ['a tick comes', (world) => world.pass(1_000)],
   ['the stream ends', (world) => world.peer('WindowUpdate|FIN 2 0')],
   ['the stream is reset', (world) => world.peer('WindowUpdate|RST 2 0')],
-])('Session: joins tiny frames for a slow consumer, which has all when %s', (_, event) => {
+])('Session: coalesces tiny frames for a slow consumer, and flushes them when %s', (_, event) => {
   const world = new World()
   const [stream] = world.openAcked()
   const pieces = []
@@ -66,7 +66,7 @@ test.each([
   expect(Buffer.concat(pieces).toString()).toBe(text)
 })
 
-test('Session: the rest of a window may arrive behind a reset, and more is a flood', () => {
+test('Session: tolerates the rest of a window after a reset, but treats more as a flood', () => {
   const world = new World()
   world.openAcked()[0].reset()
   const frame = zeros(2, 1)
@@ -76,7 +76,7 @@ test('Session: the rest of a window may arrive behind a reset, and more is a flo
   expect(world.ends).toEqual(['flood'])
 })
 
-test('Session: a minute after a reset, its frames are not late any more', () => {
+test("Session: stops tolerating a reset stream's frames after a minute", () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   world.openAcked()[0].reset()
   world.pass(61_000)
@@ -85,7 +85,7 @@ test('Session: a minute after a reset, its frames are not late any more', () => 
   expect(world.ends).toEqual(['flood'])
 })
 
-test('Session: accepts a stream that crosses `retire`, and none behind `goAway`', () => {
+test('Session: accepts a stream that races with `retire`, but none after `goAway`', () => {
   const world = new World()
   world.session.retire()
   world.peer('WindowUpdate|SYN 1 0')
@@ -94,7 +94,7 @@ test('Session: accepts a stream that crosses `retire`, and none behind `goAway`'
   expect(world.takeSent()).toEqual(['GoAway 0 0', 'WindowUpdate|ACK 1 0', 'WindowUpdate|RST 3 0'])
 })
 
-test('Session: streams of clients that are refused are no flood, nor is their data', () => {
+test('Session: refused streams opened for clients, and their data, do not count as a flood', () => {
   const world = new World({ peerOpensForClients: true, streamsMax: 0 })
   for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(`Data|SYN ${2 * i + 1} x`)
   expect(world.session.isClosed).toBe(false)
@@ -106,7 +106,7 @@ test.each([
   ['noop', FLOOD_LIMITS.noop, 'WindowUpdate 2 1023', {}],
   ['noop', FLOOD_LIMITS.noop, 'Data 2', {}],
   ['noop', FLOOD_LIMITS.noop, 'Data 99 x', {}],
-] as const)('Session: limits frames of kind %s to %d between two ticks', (_, max, text, config) => {
+] as const)('Session: limits frames of kind %s to %d per tick', (_, max, text, config) => {
   const world = new World(config)
   world.openAcked()
   const frame = frameOf(text)

@@ -306,7 +306,7 @@ function note(side: Side): void {
 
 // Takes two seconds. The timeout allows for a loaded machine.
 test(
-  'Session: every stream of two sessions delivers all bytes in order, and ends',
+  'Session: every stream between two sessions delivers all bytes in order and then closes',
   { timeout: 60_000 },
   () => {
     fc.assert(

@@ -61,7 +61,7 @@ test('open: accepts SYN on a data frame with its payload', () => {
   expect(world.recorders[0]?.events).toEqual(['data hello'])
 })
 
-test('accept: sends one ACK', () => {
+test('accept: sends exactly one ACK', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 0'])
@@ -69,7 +69,7 @@ test('accept: sends one ACK', () => {
   expect(world.takeSent()).toEqual(['Data 1 answer'])
 })
 
-test('accept: bytes that the owner writes in `accepted` follow the ACK', () => {
+test('accept: bytes written inside `accepted` are sent after the ACK', () => {
   const world = new World()
   world.accepted = (stream) => {
     stream.attach(new Recorder())
@@ -80,7 +80,7 @@ test('accept: bytes that the owner writes in `accepted` follow the ACK', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 0', 'Data 1 hello', 'WindowUpdate|FIN 1 0'])
 })
 
-test('accept: an owner that resets the stream sends RST and no ACK', () => {
+test('accept: resetting the stream inside `accepted` sends RST and no ACK', () => {
   const world = new World()
   world.accepted = (stream) => stream.reset()
   world.peer('Data|SYN|FIN 1 hello')
@@ -117,7 +117,7 @@ test('un-ACKed SYNs: after 256 the next stream waits for an ACK and queues its b
   expect(events).toEqual([])
 })
 
-test('un-ACKed SYNs: a stream that waited gets `drain`', () => {
+test('un-ACKed SYNs: a queued stream gets `drain` once it opens', () => {
   const world = new World({ unackedMax: 1 })
   world.open()[0].write(bytesOf('x'))
   const [waiting, events] = world.open()
@@ -158,7 +158,7 @@ test.each([
   expect(stream.isClosed).toBe(true)
 })
 
-test('window: a sender uses the last byte, then waits for an update', () => {
+test('window: a sender uses up its whole window, then waits for an update', () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   expect(stream.write(windowful)).toBe(false)
@@ -179,7 +179,7 @@ class ViewSlicing extends Uint8Array<ArrayBuffer> {
   }
 }
 
-test('lent bytes: are copied if they wait for the window', () => {
+test('writeLent: copies bytes that have to wait for the window', () => {
   const world = new World()
   const [stream] = world.openAcked()
   stream.write(windowful)
@@ -194,7 +194,7 @@ test('lent bytes: are copied if they wait for the window', () => {
 test.each([
   [INITIAL_WINDOW_BYTES, []],
   [INITIAL_WINDOW_BYTES + 1, ['GoAway 0 1']],
-])('window: %d unconsumed bytes of the peer lead to %j', (byteCount, sent) => {
+])('window: %d unconsumed bytes from the peer result in %j', (byteCount, sent) => {
   const world = new World()
   const [, events] = world.openAcked()
   world.peer(zeros(2, 200_000), zeros(2, byteCount - 200_000))
@@ -248,7 +248,7 @@ test('FIN: a stream without data sends SYN and FIN', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|SYN 2 0', 'WindowUpdate|FIN 2 0'])
 })
 
-test('FIN: on a data frame of the peer takes effect after its payload', () => {
+test("FIN: on the peer's data frame, takes effect after the payload", () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   world.peer('Data|FIN 2 bye')
@@ -256,7 +256,7 @@ test('FIN: on a data frame of the peer takes effect after its payload', () => {
   expect(stream.peerEnded).toBe(true)
 })
 
-test('FIN: data of the peer still arrives after FIN of this side', () => {
+test("FIN: the peer's data still arrives after a local FIN", () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   stream.end()
@@ -265,7 +265,7 @@ test('FIN: data of the peer still arrives after FIN of this side', () => {
   expect([stream.isClosed, world.session.streamCount]).toEqual([true, 0])
 })
 
-test('FIN: a second one of the peer ends the session', () => {
+test('FIN: a second FIN from the peer closes the session', () => {
   const world = new World()
   const [, events] = world.openAcked()
   world.peer('WindowUpdate|FIN 2 0', 'WindowUpdate|FIN 2 0')
@@ -273,7 +273,7 @@ test('FIN: a second one of the peer ends the session', () => {
   expect(events).toEqual(['end', 'session-lost'])
 })
 
-test('FIN: data that the peer sends after it is dropped without an error', () => {
+test('FIN: data that the peer sends after its FIN is dropped without an error', () => {
   const world = new World()
   const [, events] = world.openAcked()
   world.peer('WindowUpdate|FIN 2 0', 'Data 2 late')
@@ -281,7 +281,7 @@ test('FIN: data that the peer sends after it is dropped without an error', () =>
   expect(world.session.isClosed).toBe(false)
 })
 
-test('half-closed: is reset after 5 min without a frame of the peer', () => {
+test('half-closed: the stream is reset after 5 min without a frame from the peer', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   const [stream, events] = world.openAcked()
   stream.end()
@@ -295,7 +295,7 @@ test('half-closed: is reset after 5 min without a frame of the peer', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 2 0'])
 })
 
-test('half-closed by the peer: this side has no time limit', () => {
+test('half-closed by the peer: the local side has no timeout', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   const [stream] = world.openAcked()
   world.peer('WindowUpdate|FIN 2 0')
@@ -312,7 +312,7 @@ describe('finish', () => {
     return { world, stream, events }
   }
 
-  test('sends written bytes, FIN, and RST to peers that know its reason', () => {
+  test('sends the written bytes, FIN, then RST to peers that support `ended`', () => {
     const { world, stream, events } = finishing({ peerReadsEnded: true })
     expect(world.takeSent()).toEqual([
       'Data 2 last words',
@@ -341,7 +341,7 @@ describe('finish', () => {
     expect([stream.isClosed, events]).toEqual([true, []])
   })
 
-  test('sends other peers FIN, and RST after 10 s without progress', () => {
+  test('sends FIN to older peers, and RST after 10 s without progress', () => {
     const { world, stream, events } = finishing({})
     expect(world.takeSent()).toEqual(['Data 2 last words', 'WindowUpdate|FIN 2 0'])
     world.pass(9_000)
@@ -379,7 +379,7 @@ describe('finish', () => {
     expect(stream.isClosed).toBe(true)
   })
 
-  test('after the peer’s FIN it closes the stream', () => {
+  test('closes the stream if the peer has already sent FIN', () => {
     const world = new World({ peerReadsEnded: true })
     const [stream] = world.openAcked()
     world.peer('WindowUpdate|FIN 2 0')
@@ -388,7 +388,7 @@ describe('finish', () => {
     expect(stream.isClosed).toBe(true)
   })
 
-  test('the FIN of a peer that cannot half-close ends both directions', () => {
+  test('a FIN from a peer that cannot half-close ends both directions', () => {
     const world = new World({ peerHalfCloses: false })
     const [stream, events] = world.openAcked()
     world.peer('Data 2 x', 'WindowUpdate|FIN 2 0')
@@ -402,7 +402,7 @@ describe('finish', () => {
   })
 
   test.each([false, true])(
-    'bytes for such a peer are not in flight (finished before: %s)',
+    'bytes for a peer that has fully closed do not count as in flight (already finished: %s)',
     (isFinished) => {
       const world = new World({ peerHalfCloses: false })
       const [stream] = world.openAcked()
@@ -450,7 +450,7 @@ test('RST: reset drops queued bytes and does not call the handler', () => {
   expect(world.session.streamCount).toBe(0)
 })
 
-test('RST: of the peer means `refused` before an ACK and `reset` after it', () => {
+test('RST: from the peer means `refused` before an ACK and `reset` after it', () => {
   const world = new World()
   const [refused, refusedEvents] = world.open()
   refused.write(bytesOf('GET /'))
@@ -461,7 +461,7 @@ test('RST: of the peer means `refused` before an ACK and `reset` after it', () =
   expect([refusedEvents, acked, bothEvents]).toEqual([['refused'], ['reset'], ['reset']])
 })
 
-test('RST: in the middle of a frame, the rest of its payload is dropped', () => {
+test('RST: a reset in the middle of a frame drops the rest of its payload', () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   const frame = zeros(2, 100)
@@ -479,7 +479,7 @@ test('unknown stream: its data and frames are ignored', () => {
   expect(world.takeSent()).toEqual(['Ping|ACK 0 1'])
 })
 
-test('unknown stream: an id counts as unknown until its SYN is sent', () => {
+test("unknown stream: a local stream's ID is unknown until its SYN is sent", () => {
   const world = new World()
   const [stream, events] = world.open()
   world.peer('Data 2 hello', 'WindowUpdate|RST 2 0')
@@ -490,7 +490,7 @@ test.each([
   ['duplicate SYN id', 'WindowUpdate|SYN 1 0'],
   ['SYN with an id of this side', 'WindowUpdate|SYN 2 0'],
   ['SYN on the session itself', 'Data|SYN 0 x'],
-])('%s: GoAway 1, and the session ends', (_, frame) => {
+])('%s: sends GoAway 1 and closes the session', (_, frame) => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   world.takeSent()
@@ -500,13 +500,13 @@ test.each([
   expect(world.recorders[0]?.events).toEqual(['session-lost'])
 })
 
-test('SYN ids may arrive out of order, because Go openers race to send', () => {
+test('SYN IDs may arrive out of order, because Go peers open streams concurrently', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 5 0', 'WindowUpdate|SYN 1 0', 'WindowUpdate|SYN 3 0')
   expect(world.session.streamCount).toBe(3)
 })
 
-test('ping: is answered at once with the same value, even if the transport is full', () => {
+test('ping: is answered immediately with the same value, even if the transport is full', () => {
   const world = new World()
   world.session.setCongested(true)
   world.peer('Ping|SYN 0 7')
@@ -516,7 +516,7 @@ test('ping: is answered at once with the same value, even if the transport is fu
 /** The value of this side's nth ping, which asks for the peer's clock. */
 const nth = (count: number) => 2 ** 31 + count
 
-test('ping: one that asks for the clock gets it as the stream id, never 0', () => {
+test('ping: a clock request is answered with the clock in the stream ID, which is never 0', () => {
   const world = new World()
   world.peer(`Ping|SYN 0 ${nth(1)}`)
   world.nowMs = 1_500.7
@@ -524,7 +524,7 @@ test('ping: one that asks for the clock gets it as the stream id, never 0', () =
   expect(world.takeSent()).toEqual([`Ping|ACK 1 ${nth(1)}`, `Ping|ACK 1501 ${nth(2)}`])
 })
 
-test('ping: is sent after 30 s of silence, and 10 s later the session ends', () => {
+test('ping: is sent after 30 s of silence, and the session closes 10 s later', () => {
   const world = new World()
   const [, events] = world.openAcked()
   world.pass(29_000)
@@ -538,7 +538,7 @@ test('ping: is sent after 30 s of silence, and 10 s later the session ends', () 
   expect([events, world.ends]).toEqual([['session-lost'], ['keep-alive-timeout']])
 })
 
-test('ping: the round trip time is measured at an interval, even of a busy peer', () => {
+test('ping: the RTT is measured periodically, even with a busy peer', () => {
   const world = new World({ rttIntervalMs: 15_000 })
   expect(world.takeSent()).toEqual([`Ping|SYN 0 ${nth(1)}`])
   expect(world.session.rttMs).toBeUndefined()
@@ -570,7 +570,7 @@ test('GoAway 0: existing streams continue, and unsent ones are refused', () => {
   expect(stream.write(bytesOf('x'))).toBe(true)
 })
 
-test('GoAway 0 of this side: is sent once, later SYNs get RST, existing streams continue', () => {
+test('local GoAway 0: is sent once, later SYNs get RST, and existing streams continue', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   world.session.goAway()
@@ -580,7 +580,7 @@ test('GoAway 0 of this side: is sent once, later SYNs get RST, existing streams 
   expect(world.recorders[0]?.events).toEqual(['data alive'])
 })
 
-test.each([1, 2, 3, 4_000_000_000])('GoAway %d: ends the session and its streams', (code) => {
+test.each([1, 2, 3, 4_000_000_000])('GoAway %d: closes the session and its streams', (code) => {
   const world = new World()
   const [, events] = world.openAcked()
   world.peer(header(FrameType.goAway << 16, 0, code), 'Ping|SYN 0 1')
@@ -608,7 +608,7 @@ test('stream ids: are never reused, and `open` stops at streamIdMax', () => {
 })
 
 test.each([0x1_00_00_00, 0x4_00_00, 0xff_ff_ff_ff])(
-  'bad version or type: first word %i',
+  'rejects an invalid version or type: first word %i',
   (typeAndFlags) => {
     const world = new World()
     world.peer(header(typeAndFlags, 0, 5), 'Ping|SYN 0 1')
@@ -619,7 +619,7 @@ test.each([0x1_00_00_00, 0x4_00_00, 0xff_ff_ff_ff])(
 
 // Guarantees for callers.
 
-test('a full transport: queued bytes are sent in turns of 64 KiB for each stream', () => {
+test('a full transport: queued bytes are sent round robin, 64 KiB per stream', () => {
   const world = new World()
   const [first, firstEvents] = world.openAcked()
   const [second] = world.openAcked()
@@ -649,7 +649,7 @@ test('a transport that fills up during a write: the stream queues the rest', () 
   expect(events).toEqual(['drain'])
 })
 
-test('close: informs the peer, each stream and then the host, once', () => {
+test('close: notifies the peer, each stream and then the host, exactly once', () => {
   const world = new World()
   const [, events] = world.openAcked()
   const [unsent, unsentEvents] = world.open()
@@ -682,7 +682,7 @@ test('a session that is closed in a callback delivers nothing more', () => {
   expect([world.streams, world.peerGoAways]).toEqual([[], 0])
 })
 
-test('misuse asserts: writing after the end, accepting without a handler', () => {
+test('asserts on misuse: writing after end, or accepting without a handler', () => {
   const world = new World()
   const [stream] = world.openAcked()
   stream.end()
@@ -691,7 +691,7 @@ test('misuse asserts: writing after the end, accepting without a handler', () =>
   expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('given a handler')
 })
 
-test('hostile bytes never throw, and the session ends at most once', () => {
+test('malicious input never throws, and the session closes at most once', () => {
   const typeAndFlags = fc
     .tuple(fc.nat({ max: 4 }), fc.nat({ max: 15 }))
     .map(([t, f]) => (t << 16) | f)

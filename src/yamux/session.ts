@@ -19,55 +19,62 @@ import { ResetText } from './reset-text.ts'
 import { StreamSet } from './stream-set.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
-/** The services that a session needs from its host. Called synchronously. Must not throw. */
+/** The callbacks that a session's host provides. Called synchronously. Must not throw. */
 export interface SessionHost extends StreamWriter {
-  /** The peer opened a stream: attach a handler, or reset it, before returning. */
+  /** Called when the peer opens a stream. Attach a handler or reset the stream before returning. */
   accepted(stream: Stream): void
-  /** The peer accepts no more streams. Open ones continue. Called at most once. */
+  /** Called at most once, when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
-  /** The peer cannot reach its service and declined a stream, whose handler is called next. */
+  /**
+   * Called when the peer declines a stream because its service is unreachable, before the stream's
+   * handler is notified.
+   */
   serviceUnreachable?(): void
-  /** The session has fallen silent and keeps streams, whose handlers were told before. */
+  /**
+   * Called when the peer stops responding and streams are kept, after their handlers are notified.
+   */
   silent?(cause: YamuxError): void
-  /** The silence is over. A GoAway that the peer sent during it has arrived before. */
+  /** Called when the peer responds again, after any GoAway it sent during the outage is handled. */
   resumed?(): void
   /**
-   * The session has ended, after the handlers of all streams were called. Called exactly once,
-   * last.
+   * The final callback, called exactly once when the session closes, after all stream handlers have
+   * been notified.
    */
   closed(error: YamuxError): void
 }
 
 /**
- * A window update with less credit counts as a frame without effect. All known implementations send
- * more.
+ * A window update with less credit than this counts as a no-op frame. All known implementations
+ * grant more.
  */
 const NOOP_CREDIT_BYTES = 1_024
 
-/** The value of the ping that a session sends as it falls silent, and of no other (pings.ts). */
+/** The ping value reserved for the ping sent at the start of an outage (see pings.ts). */
 const SILENCE_PING = 1
 
-/** After a silence, streams have this long to move again until their deadlines apply. */
+/** After an outage, streams get this long to make progress before their deadlines apply again. */
 const CATCH_UP_MS = 10_000
 
 /**
- * A yamux session without sockets or clocks: bytes and `nowMs` in, frames out.
+ * A sans-I/O yamux session: it takes bytes and `nowMs`, and produces frames.
  *
  *     receive ──▶ FrameDecoder ──▶ Session ──▶ MuxStream ──▶ StreamHandler
  *                                     │            │
  *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionHost (control, data)
  *
- * Errors of the peer end a stream or the session, and never throw.
+ * Protocol errors from the peer end a stream or the session, and never throw.
  *
- * Two timers watch the peer. The short one of KeepAlive makes the session silent: it opens no more
- * streams, and those that it has wait without deadlines. The long one ends it.
+ * Two timeouts watch the peer. The short keep-alive timeout marks the session as silent, meaning
+ * that the peer is unresponsive: no new streams are opened, and existing ones wait with their
+ * deadlines suspended. The longer outage timeout closes the session.
  *
  *     open ──no byte, despite a ping──▶ silent ──outageTimeoutMs, or no stream left──▶ closed
  *       ▲                                 │
- *       └──the pong to SILENCE_PING───────┘
+ *       └──the pong to OUTAGE_PING────────┘
  *
- * Only that pong ends the silence, and not the first byte: it follows all that the peer sent during
- * the outage, so the host knows by then whether the peer has given the session up.
+ * The outage ends with that pong, not with the first byte. The pong follows everything that the
+ * peer sent during the outage, so by then the host knows whether the peer has abandoned the
+ * session.
  */
 export class Session {
   private readonly host: SessionHost
@@ -76,9 +83,9 @@ export class Session {
   private readonly keepAlive: KeepAlive
   private readonly flood = new FloodGuard()
   private readonly acceptsStreams: boolean
-  /** The stream of the current payload; undefined if the payload is dropped. */
+  /** The stream that receives the current payload, or undefined if the payload is dropped. */
   private receiver: MuxStream | undefined
-  /** A stream that is reset once the text of its RST has come. */
+  /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
   private resetting: ResetText<{ stream: MuxStream; hasAnswered: boolean }> | undefined
   private isReceiving = false
   private isOver = false
@@ -87,15 +94,15 @@ export class Session {
   private isRefusing = false
   private hasHeard = false
   private outageTimeoutMs: number
-  /** Undefined unless the session is silent. */
+  /** When the current outage began. Undefined unless the session is silent. */
   private silentSinceMs: number | undefined
   private resumedMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
-  /** The payload that had been sent at the last tick. */
+  /** Total bytes sent as of the last tick. */
   private tickedSentBytes = 0
 
   constructor(config: SessionConfig, host: SessionHost, nowMs: number) {
-    assert(config.windowBytesMax >= INITIAL_WINDOW_BYTES, 'a window is never below the initial one')
+    assert(config.windowBytesMax >= INITIAL_WINDOW_BYTES, 'windowBytesMax is at least the initial window size')
     this.host = host
     this.acceptsStreams = config.acceptStreams
     this.outageTimeoutMs = config.outageTimeoutMs
@@ -103,26 +110,26 @@ export class Session {
     this.streams = new StreamSet(config, host, nowMs)
     const { keepAliveIntervalMs, keepAliveTimeoutMs, strain } = config
     this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, strain)
-    // Ahead of all payload, so that it measures the empty link.
+    // Ping before any data is sent, to measure the idle link.
     if (config.rttIntervalMs !== undefined) this.streams.flight.mark(nowMs)
   }
 
-  /** The round trip time of the last ping; undefined before the first pong. */
+  /** The most recent RTT, or undefined before the first pong. */
   get rttMs(): number | undefined {
     return this.streams.flight.pings.rttMs
   }
 
-  /** The round trip time over all pings, the last ones weighing most. */
+  /** The exponentially weighted moving average of the RTT. */
   get smoothedRttMs(): number | undefined {
     return this.streams.flight.pings.smoothedRttMs
   }
 
-  /** When the last byte of the peer came. */
+  /** When the last byte arrived from the peer. */
   get heardMs(): number {
     return this.keepAlive.heardMs
   }
 
-  /** Streams with something in flight, of both sides. Finished streams do not count. */
+  /** Number of active streams, whichever side opened them. Finished streams do not count. */
   get streamCount(): number {
     return this.streams.busyCount
   }
@@ -132,18 +139,18 @@ export class Session {
     return this.streams.isFull
   }
 
-  /** Whether `open` returns a stream now. */
+  /** True if `open` would currently return a stream. */
   get canOpen(): boolean {
     const isUsable = !this.isOver && !this.isPeerGone && !this.isSilent
     return isUsable && !this.streams.isFull && this.streams.hasIds
   }
 
-  /** Whether the session waits for the end of an outage, or did so when it ended. */
+  /** True while the peer is unresponsive. Stays true if the session closes during the outage. */
   get isSilent(): boolean {
     return this.silentSinceMs !== undefined
   }
 
-  /** Whether the peer announced that it accepts no more streams. */
+  /** True once the peer has sent GoAway and accepts no more streams. */
   get peerGone(): boolean {
     return this.isPeerGone
   }
@@ -153,14 +160,14 @@ export class Session {
   }
 
   /**
-   * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
-   * not change later.
+   * Processes the peer's next bytes, split at any boundary. Handlers get views into them, so do not
+   * modify them afterwards.
    */
   receive(bytes: Uint8Array, nowMs: number): void {
     if (this.isOver) return
     const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
     if (isShort && !this.count(this.isWanted ? 'shortRead' : 'idleShortRead')) return
-    assert(!this.isReceiving, 'bytes come one after the other')
+    assert(!this.isReceiving, 'receive is not called reentrantly')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.keepAlive.heard(nowMs)
@@ -198,8 +205,8 @@ export class Session {
   }
 
   /**
-   * Stops relying on the peer, which seems out of reach. The session ends with `cause` if it has
-   * nothing to keep, or if the peer was never heard: then there may be no connection at all.
+   * Marks the peer as unresponsive. The session closes with `cause` if it has no streams to keep,
+   * or if nothing was ever received, in which case there may be no connection at all.
    */
   fallSilent(cause: YamuxError, nowMs: number): void {
     if (this.isOver || this.isSilent) return
@@ -215,14 +222,17 @@ export class Session {
     this.host.silent?.(cause)
   }
 
-  /** Waits for the end of no outage any more: a silence ends the session, now or when it comes. */
+  /**
+   * Stops waiting out outages: the session closes now if it is silent, or as soon as it becomes so.
+   */
   endAtSilence(): void {
     this.outageTimeoutMs = 0
     if (this.isSilent) this.fail(new YamuxError('keep-alive-timeout'))
   }
 
   /**
-   * Opens a stream. The peer learns of it by its first frame. Returns undefined unless `canOpen`.
+   * Opens a stream, which the peer learns of with its first frame. Returns undefined unless
+   * `canOpen`.
    */
   open(handler: StreamHandler, nowMs: number): Stream | undefined {
     if (!this.canOpen) return undefined
@@ -233,8 +243,8 @@ export class Session {
   }
 
   /**
-   * Reports whether the transport is full, so that writes are queued. A repeated `true` means that
-   * it accepted some bytes and has not stalled.
+   * Sets whether the transport is full, in which case writes are queued. Repeating `true` signals
+   * that it accepted some bytes and has not stalled.
    */
   setCongested(congested: boolean): void {
     if (!this.isOver) this.streams.line.setCongested(congested, this.streams.nowMs)
@@ -245,20 +255,22 @@ export class Session {
     return this.streams.get(streamId) !== undefined
   }
 
-  /** Refuses new streams of the peer and announces that. Open ones continue. */
+  /** Sends GoAway and refuses new streams from the peer. Open streams continue. */
   goAway(code: GoAwayCode = GoAwayCode.normal): void {
     this.isRefusing = true
     this.retire(code)
   }
 
-  /** Asks the peer to open no more streams, but accepts those that are on their way. */
+  /** Asks the peer to open no more streams, but still accepts those already in flight. */
   retire(code: GoAwayCode = GoAwayCode.normal): void {
     if (this.isOver || this.isGoingAway) return
     this.isGoingAway = true
     this.host.control(TypeAndFlags.goAway, 0, code)
   }
 
-  /** Ends the session. Informs the peer if there is a `code`, then every stream, then the host. */
+  /**
+   * Closes the session. Sends GoAway if `code` is given, then notifies each stream and the host.
+   */
   close(code: GoAwayCode | undefined, error: YamuxError): void {
     if (this.isOver) return
     this.isOver = true
@@ -285,8 +297,8 @@ export class Session {
   }
 
   /**
-   * The parts of a frame take effect in this order: SYN, ACK, window or payload, FIN. RST replaces
-   * all.
+   * Handles a data or window update frame, in this order: SYN, ACK, credit or payload, FIN. RST
+   * overrides the rest.
    */
   private streamFrame(typeAndFlags: number, streamId: number, length: number): void {
     this.receiver = undefined
@@ -298,7 +310,7 @@ export class Session {
     } else if ((typeAndFlags & Flag.rst) !== 0) {
       if (this.streams.isPeerId(streamId) && !this.countOwn('cancellation')) return
       const hasAnswered = (typeAndFlags & Flag.ack) !== 0
-      // The length of a data frame is that of its payload, which is the reason as text.
+      // In a data frame, the length is the payload size, and the payload holds the reason.
       if (isData && length > 0) this.resetting = new ResetText({ stream, hasAnswered })
       else this.peerRst(stream, hasAnswered, isData ? ResetReason.none : length)
     } else {
@@ -360,8 +372,8 @@ export class Session {
   }
 
   /**
-   * The peer's SYN. Ids may arrive out of order, because a Go opener assigns them before it sends.
-   * So only an id in use is a duplicate.
+   * Handles the peer's SYN. IDs may arrive out of order, because a Go peer assigns them before it
+   * sends, so only an ID that is in use counts as a duplicate.
    */
   private incoming(id: number): void {
     if (!this.streams.isPeerId(id)) {
@@ -379,7 +391,7 @@ export class Session {
     }
   }
 
-  /** The stream id of a pong may be the peer's clock (pings.ts). */
+  /** Handles a ping or pong. A pong's stream ID may carry the peer's clock (pings.ts). */
   private pinged(typeAndFlags: number, streamId: number, value: number): void {
     const { flight, line, nowMs } = this.streams
     if ((typeAndFlags & Flag.syn) === 0) {
@@ -409,12 +421,12 @@ export class Session {
     }
   }
 
-  /** Whether the next bytes are payload of a stream. */
+  /** True if the next bytes are payload for an open stream. */
   private get isWanted(): boolean {
     return this.receiver !== undefined && this.decoder.payloadLeft > 0
   }
 
-  /** Counts a cheap frame. Returns false if it exceeded its limit and ended the session. */
+  /** Counts a cheap frame. Returns false if it exceeded the flood limit and closed the session. */
   private count(kind: FloodKind): boolean {
     if (this.isOver) return false
     if (this.flood.admits(kind)) return true
@@ -422,7 +434,7 @@ export class Session {
     return false
   }
 
-  /** Like `count`, for frames that the peer chooses unless it opens streams for clients. */
+  /** Like `countCheapFrame`, but skips the count if the peer opens streams on behalf of clients. */
   private countOwn(kind: 'cancellation' | 'refusal'): boolean {
     return this.streams.config.peerOpensForClients === true ? !this.isOver : this.count(kind)
   }
@@ -436,5 +448,5 @@ export class Session {
   }
 }
 
-/* Exported for users of a session, so that they import one file. */
+/* Re-exported so that users of a session need only one import. */
 export type { Stream, StreamHandler }

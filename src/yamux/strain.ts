@@ -1,16 +1,16 @@
-/** So many signs within a second show strain. */
+/** This many signals within a second indicate overload. */
 export const SIGNS_PER_SECOND = 50
 
-/** Strain fades over this time, so that the sessions do not all ping at once when it ends. */
+/** Overload decays over this time, so that the sessions do not all ping at once when it ends. */
 export const FADE_MS = 30_000
 
 /**
- * Whether the sessions of a process, or their peers, seem to be short of processor time: many
- * tunnels open at once, many pings wait for a response, or ticks are late. Keep-alive is slower
- * then. It would take the time that is lacking, and each tunnel that it ends is one more dial.
+ * Detects when this process or its peers appear to be short of CPU: many tunnels open at once, many
+ * pings go unanswered, or ticks are late. Keep-alive then slows down, because it would use up
+ * scarce CPU, and every tunnel that it closed would cause another dial.
  *
  *     level  1 ┤   ┌────────╮
- *              │   │ signs   ╲ FADE_MS
+ *              │   │ signals ╲ DECAY_MS
  *            0 ┴───┘          ╰──────
  */
 export class Strain {
@@ -18,7 +18,7 @@ export class Strain {
   private secondMs = Number.NEGATIVE_INFINITY
   private signs = 0
 
-  /** A tunnel has opened, a ping has had no response for a tick, or a tick was late. */
+  /** Records a signal: a tunnel opened, a ping went unanswered for a tick, or a tick was late. */
   sign(nowMs: number): void {
     if (nowMs - this.secondMs >= 1_000) {
       this.secondMs = nowMs
@@ -28,12 +28,12 @@ export class Strain {
     if (this.signs >= SIGNS_PER_SECOND) this.note(nowMs)
   }
 
-  /** There is strain for certain. */
+  /** Records a definite overload. */
   note(nowMs: number): void {
     this.notedMs = nowMs
   }
 
-  /** From 0, without strain, to 1. */
+  /** Returns the overload level, from 0 (none) to 1 (full). */
   level(nowMs: number): number {
     return Math.min(1, Math.max(0, 1 - (nowMs - this.notedMs) / FADE_MS))
   }

@@ -4,46 +4,46 @@ import { SendWindow } from './flow-control.ts'
 import { HEADER_BYTES } from './frame.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
-/** The part of its stream that a sender needs. */
+/** What a sender needs from its stream. */
 export interface SenderStream {
-  /** Whether a frame may be sent. If not, the stream calls `resume` once it may. */
+  /** Returns true if a frame may be sent. Otherwise the stream calls `resume` once it may. */
   ensureOpened(): boolean
   sendData(payload: Uint8Array): void
   sendFin(): void
-  /** All written bytes were sent, and more may be written. */
+  /** Called when all written bytes are sent and more may be written. */
   drained(): void
-  /** Bytes have waited for the link for too long. */
+  /** Called when queued bytes have waited too long for the link. */
   stalled(): void
 }
 
 /**
- * A stream that has not had to wait may send this much in each round trip ahead of the waiting
- * ones, as a new flow does in fq_codel (RFC 8290 §4.1): a request, a keystroke, an event.
+ * A sparse stream, one that has not had to queue, may send this much per RTT ahead of the queued
+ * streams, like a new flow in fq_codel (RFC 8290 §4.1). Enough for a request, keystroke or event.
  */
 const SPARSE_BYTES = 2_048
 
 /**
- * The outgoing half of a stream. Bytes wait for three things, in this order:
+ * The sending half of a stream. Bytes wait for three things, in this order:
  *
  *     write ──▶ ( queue ) ──▶ slot? ─────▶ link? ─────────▶ window? ──▶ data frame
  *     end ─────▶ after it     AckBacklog   SendScheduler   SendWindow
  *                             resume       takeTurn        granted      ◀── what ends the wait
  *
- * Called functions may call back. So each step reads the state again, and a payload is removed from
- * the queue only when its frame is written.
+ * Callbacks may reenter this class. So each step rereads the state, and a payload is dequeued only
+ * when its frame is written.
  */
 export class StreamSender implements Sender {
   private readonly stream: SenderStream
   private readonly line: SendScheduler
   private readonly window = new SendWindow()
   private readonly queue = new ByteQueue()
-  /** `ending`: `end` was called, and FIN follows the queue. */
+  /** `ending` means that `end` was called and FIN follows the queued bytes. */
   private phase: 'open' | 'ending' | 'ended' = 'open'
-  /** The last `write` returned false, so `drained` must follow. */
+  /** True if the last `write` returned false, so `drained` must be called. */
   private wantsDrain = false
-  /** The stream waits for a slot for its SYN, not for the link. */
+  /** True while waiting for a backlog slot for the SYN, rather than for the link. */
   private isHeld = false
-  /** The rest of SPARSE_BYTES. It is renewed when the session has delivered `renewalBytes`. */
+  /** What remains of SPARSE_BYTES. Refilled once the session has delivered `renewalBytes`. */
   private sparseBytes = 0
   private renewalBytes = 0
 
@@ -58,15 +58,15 @@ export class StreamSender implements Sender {
 
   /** Accepts all bytes. Returns false if the writer should wait for `drained`. */
   write(bytes: Uint8Array): boolean {
-    assert(this.phase === 'open', 'nothing is written after the end')
+    assert(this.phase === 'open', 'write is not called after end')
     if (this.leavesWhole(bytes.length)) this.sendData(bytes)
     else this.enqueue(bytes)
     return this.askForDrain()
   }
 
-  /** Like `write`, for bytes that change after this returns. */
+  /** Like `write`, for a buffer that the caller reuses after this returns. */
   writeLent(bytes: Uint8Array): boolean {
-    assert(this.phase === 'open', 'nothing is written after the end')
+    assert(this.phase === 'open', 'writeLent is not called after end')
     if (this.leavesWhole(bytes.length)) this.sendData(bytes)
     else this.enqueue(new Uint8Array(bytes))
     return this.askForDrain()
@@ -78,7 +78,7 @@ export class StreamSender implements Sender {
     if (this.queue.byteLength === 0) this.sendFin()
   }
 
-  /** The stream has ended: drops the queue. */
+  /** Drops the queued bytes. Called when the stream has closed. */
   abandon(): void {
     this.phase = 'ended'
     this.wantsDrain = false
@@ -91,7 +91,7 @@ export class StreamSender implements Sender {
     if (this.queue.byteLength > 0 || this.wantsDrain) this.resume()
   }
 
-  /** Continues after a wait for a slot or for credit. */
+  /** Resumes sending after waiting for a backlog slot or for credit. */
   resume(): void {
     this.isHeld = false
     this.pumpOutOfTurn()
@@ -111,7 +111,7 @@ export class StreamSender implements Sender {
     if (this.queue.byteLength > 0) this.stream.stalled()
   }
 
-  /** Whether nothing is queued and the next byte could be sent. */
+  /** True if nothing is queued and the next byte could be sent immediately. */
   private get isWritable(): boolean {
     if (this.queue.byteLength > 0 || this.window.available === 0) return false
     return !this.line.isFull || this.mayOvertake()
@@ -122,7 +122,7 @@ export class StreamSender implements Sender {
     this.pumpOutOfTurn()
   }
 
-  /** Sends what need not wait in the line. */
+  /** Sends whatever does not have to wait in the scheduler's queue. */
   private pumpOutOfTurn(): void {
     if (!this.line.isBusy) return this.pump(Infinity)
     if (this.line.has(this) || !this.mayOvertake()) return
@@ -140,14 +140,14 @@ export class StreamSender implements Sender {
     return this.sparseBytes > 0 && !isCongested
   }
 
-  /** Whether more may be written. If not, `drained` follows. */
+  /** Returns true if more may be written. Otherwise arranges for `drained` to be called. */
   private askForDrain(): boolean {
     this.wantsDrain = !this.isWritable
     if (this.wantsDrain) this.joinLine()
     return !this.wantsDrain
   }
 
-  /** Whether the bytes fit into one frame that can be sent now, without the queue. */
+  /** Returns true if the bytes fit in one frame that can be sent now, bypassing the queue. */
   private leavesWhole(byteCount: number): boolean {
     return (
       byteCount > 0 &&
@@ -188,7 +188,7 @@ export class StreamSender implements Sender {
     this.stream.sendFin()
   }
 
-  /** Sends FIN or reports `drained` if the queue is empty, else waits. */
+  /** Sends FIN or calls `drained` if the queue is empty. Otherwise waits for the scheduler. */
   private settle(): void {
     if (this.phase === 'ending' && this.queue.byteLength === 0) {
       this.sendFin()
@@ -200,7 +200,10 @@ export class StreamSender implements Sender {
     }
   }
 
-  /** Joins the line only if a turn would help. Otherwise the line would never become empty. */
+  /**
+   * Joins the scheduler's queue only if the stream could send. Otherwise the queue would never
+   * empty.
+   */
   private joinLine(): void {
     const wants = this.queue.byteLength > 0 || this.wantsDrain
     if (wants && !this.isHeld && this.window.available > 0) this.line.join(this)

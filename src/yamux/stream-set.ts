@@ -10,7 +10,7 @@ import type { FlightHost } from './flight-limit.ts'
 import { LateFrames } from './flood-guard.ts'
 import { SendScheduler } from './send-scheduler.ts'
 
-/** The open streams of a session by id, and the parts that they share. */
+/** A session's open streams by ID, and the state that they share. */
 export class StreamSet implements StreamHost, FlightHost, HolderSet {
   readonly config: SessionConfig
   readonly writer: StreamWriter
@@ -22,7 +22,7 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
   heldBytes = 0
   private readonly byId = new IdMap<MuxStream>()
   private nextId: number
-  /** The sum of all windows beyond their initial size. */
+  /** Total growth of all receive windows beyond their initial size. */
   private grownBytes = 0
   private finishedCount = 0
 
@@ -41,7 +41,7 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     return this.byId.size
   }
 
-  /** Streams with something in flight: all except those that only wait for their peer. */
+  /** Number of active streams, excluding finished ones that are only waiting for the peer. */
   get busyCount(): number {
     return this.byId.size - this.finishedCount
   }
@@ -50,12 +50,12 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     return this.byId.size >= this.config.streamsMax
   }
 
-  /** Whether ids are left. They are never reused. */
+  /** True if stream IDs remain. IDs are never reused. */
   get hasIds(): boolean {
     return this.nextId <= this.config.streamIdMax
   }
 
-  /** Whether only the peer may use `id`. 0 is the session. */
+  /** Returns true if `id` has the peer's parity. ID 0 belongs to the session. */
   isPeerId(id: number): boolean {
     return id !== 0 && id % 2 !== this.nextId % 2
   }
@@ -74,23 +74,23 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     return this.add(new MuxStream(this, id, 'offered'))
   }
 
-  /** Checks all deadlines, if they apply now. */
+  /** Ticks every stream. Deadlines are enforced only if `hasDeadlines` is set. */
   tick(nowMs: number, hasDeadlines: boolean): void {
     for (const stream of this.byId.members()) stream.tick(nowMs, hasDeadlines)
     if (hasDeadlines) this.line.tick(nowMs)
   }
 
-  /** Tells all streams that the session has fallen silent. */
+  /** Notifies all streams that the peer is unresponsive. */
   silent(error: YamuxError): void {
     for (const stream of this.byId.members()) stream.silent(error)
   }
 
-  /** Ends the streams that the peer does not know yet. */
+  /** Aborts the streams that have not sent their SYN yet. */
   loseIdle(error: YamuxError): void {
     for (const stream of this.byId.members()) if (stream.isIdle) stream.lose(error)
   }
 
-  /** Ends all streams, for good. */
+  /** Aborts all streams and leaves the shared budget. */
   loseAll(error: YamuxError): void {
     for (const stream of this.byId.members()) stream.lose(error)
     this.config.budget?.leave?.(this)

@@ -1,6 +1,6 @@
 /**
- * The states of a stream. Frames of this side move it to the right, frames of the peer down. Any
- * frame of the peer counts as ACK.
+ * The states of a stream. Sent frames move it to the right, and received frames move it down. Any
+ * frame from the peer counts as an ACK.
  *
  *     idle ──SYN──▶ opening ──FIN──▶ openingEnded
  *                      │ ACK             │ ACK
@@ -8,16 +8,16 @@
  *                      │ peer FIN        │ peer FIN
  *                   peerEnded ──FIN──▶ closed           RST, either way: reset
  *
- * The peer's FIN moves `openingEnded` to `closed`, because it also counts as ACK.
+ * The peer's FIN moves `openingEnded` to `closed`, because it also counts as an ACK.
  */
 export type StreamState =
-  /** Opened on this side; the peer does not know it yet. */
+  /** Opened locally. The SYN has not been sent yet. */
   | 'idle'
-  /** SYN sent without an ACK: the stream occupies a slot of the backlog. */
+  /** SYN sent but not acknowledged. The stream occupies a backlog slot. */
   | 'opening'
-  /** SYN and FIN sent without an ACK: the stream occupies a slot of the backlog. */
+  /** SYN and FIN sent but not acknowledged. The stream occupies a backlog slot. */
   | 'openingEnded'
-  /** The peer's SYN arrived. The owner decides on it, and no ACK was sent. */
+  /** The peer's SYN arrived, and the host is deciding whether to accept. No ACK has been sent. */
   | 'offered'
   | 'open'
   /** FIN sent. The peer may still send. */
@@ -31,14 +31,16 @@ export type StreamEvent =
   | 'synSent'
   | 'ackSent'
   | 'finSent'
-  /** This side ended the stream: it sent RST, or the session ended. */
+  /** The stream was aborted locally: RST was sent, or the session closed. */
   | 'aborted'
-  /** Any frame of the peer, before its flags are processed. */
+  /** Any frame from the peer, before its flags are processed. */
   | 'answered'
   | 'peerFin'
   | 'peerRst'
 
-/** `violation`: the peer violated the protocol. `never`: a defect in this code, which asserts. */
+/**
+ * `violation` is a protocol violation by the peer. `never` is a local bug and fails an assertion.
+ */
 export type Transition = StreamState | 'violation' | 'never'
 
 const GONE = {
@@ -52,7 +54,7 @@ const GONE = {
 } as const satisfies Record<StreamEvent, Transition>
 
 export const TRANSITIONS = {
-  /** Frames of the peer with this id are for an unknown stream. */
+  /** The peer's frames with this ID are treated as frames for an unknown stream. */
   idle: { ...GONE, synSent: 'opening', aborted: 'reset' },
   opening: {
     synSent: 'never',
@@ -72,7 +74,7 @@ export const TRANSITIONS = {
     peerFin: 'closed',
     peerRst: 'reset',
   },
-  /** Lasts only during the call of `accepted`, so no frame can arrive. */
+  /** Lasts only for the duration of the `accepted` callback, so no frame can arrive. */
   offered: { ...GONE, ackSent: 'open', aborted: 'reset' },
   open: {
     synSent: 'never',
@@ -92,7 +94,7 @@ export const TRANSITIONS = {
     peerFin: 'closed',
     peerRst: 'reset',
   },
-  /** Go peers end the session after a second FIN, too. */
+  /** Go peers also close the session on a second FIN. */
   peerEnded: {
     synSent: 'never',
     ackSent: 'never',
@@ -102,7 +104,7 @@ export const TRANSITIONS = {
     peerFin: 'violation',
     peerRst: 'reset',
   },
-  /** The stream is removed: later frames with its id are for an unknown stream. */
+  /** The stream is removed, so later frames with its ID are for an unknown stream. */
   closed: GONE,
   reset: GONE,
 } as const satisfies Record<StreamState, Record<StreamEvent, Transition>>

@@ -1,73 +1,73 @@
 import type { YamuxError } from './errors.ts'
 
 /**
- * One stream of a session, as its user sees it. Each direction has its own end.
+ * One stream of a session, as seen by its consumer. Each direction closes independently.
  *
  *     write write end ──▶  bytes, FIN
  *                          bytes, FIN  ──▶ handler.data handler.data handler.end
  *
- * All methods may be called in any callback. They have no effect after the stream is closed.
+ * Any method may be called from any callback. Methods have no effect once the stream is closed.
  */
 export interface Stream {
   readonly id: number
 
-  /** The address of the client that unconsumed bytes count for; at first ''. */
+  /** The client IP that unconsumed bytes are charged to. Initially ''. */
   client: string
 
-  /** Sets the handler of received data. An accepted stream must get one at once. */
+  /** Sets the handler for received data. An accepted stream must get one immediately. */
   attach(handler: StreamHandler): void
 
   /** Sends SYN now. Without this call, the first `write` or `end` sends it. */
   flushOpen(): void
 
   /**
-   * Accepts all of `bytes` by reference, so they must not change later. False means that the peer's
-   * window is exhausted or the transport is full: wait for `drain` before the next write.
+   * Accepts all of `bytes` by reference, so do not modify them afterwards. Returns false if the
+   * peer's window is exhausted or the transport is full. In that case, wait for `drain` before
+   * writing again.
    */
   write(bytes: Uint8Array): boolean
 
   /**
-   * Like `write`, for a buffer that is reused as soon as this returns. Bytes that cannot be sent at
-   * once are copied.
+   * Like `write`, for a buffer that the caller reuses as soon as this returns. Bytes that cannot be
+   * sent immediately are copied.
    */
   writeLent(bytes: Uint8Array): boolean
 
-  /** Sends FIN after the last written byte. Data can still arrive. */
+  /** Half-closes the stream: sends FIN after the last written byte. Data can still arrive. */
   end(): void
 
   /**
-   * Ends both directions in order: written bytes are sent, then FIN. Received bytes are dropped,
-   * and the handler is not called any more.
+   * Closes both directions gracefully: sends the written bytes, then FIN. Received bytes are
+   * dropped, and the handler is no longer called.
    */
   finish(): void
 
   /**
-   * Ends both directions at once: unsent bytes are dropped, the peer gets RST, and the handler is
-   * not called any more.
-   * `reason` is a line for people, for peers that read reasons. `resetCode` is the code, below
-   * 128, with which an HTTP/2 client or service reset the request.
+   * Aborts both directions: drops unsent bytes and sends RST. The handler is no longer called.
+   * `reason` is a human-readable string, sent to peers that support it. `resetCode` is the HTTP/2
+   * error code, below 128, with which a client or service reset the request.
    */
   reset(reason?: string, resetCode?: number): void
 
   /**
-   * Like `reset`, and informs the peer that no service processed the stream, so that it may try
-   * another upstream. Only peers of this project understand that; others see a reset.
-   * `forbidden`: nothing has failed, and no other upstream is to be tried.
+   * Like `reset`, but tells the peer that no service processed the stream, so it may try another
+   * upstream. Only this project's peers understand that, and others see a plain reset. With
+   * `forbidden`, the stream was denied rather than failed, and must not be retried.
    */
   decline(reason?: string, kind?: 'declined' | 'forbidden'): void
 
   /**
-   * Informs the opener that the service of the stream was reached. This is a window update without
-   * credit, which the Go Piko ignores.
+   * Tells the side that opened the stream that the service was reached. This is a zero-credit
+   * window update, which the Go Piko ignores.
    */
   confirm(): void
 
-  /** Reports that received bytes were processed, so that the peer may send as many again. */
+  /** Reports that received bytes were processed, which returns flow-control credit to the peer. */
   consumed(byteCount: number): void
 
-  /** Whether the peer reads why a stream failed. */
+  /** Whether the peer supports the `reason` of a reset. */
   readonly peerReadsReasons?: boolean
-  /** Whether the peer gets the `resetCode` of a reset. */
+  /** Whether the peer supports the `resetCode` of a reset. */
   readonly peerReadsResetCodes?: boolean
   /** Whether both directions ended, or the stream was reset. */
   readonly isClosed: boolean
@@ -81,26 +81,25 @@ export interface Stream {
 
 /** Receives the events of a stream, synchronously and in order. Must not throw. */
 export interface StreamHandler {
-  /** The peer accepted a stream that this side opened. Called before all other events. */
+  /** Called when the peer accepts a locally opened stream, before any other event. */
   opened?(): void
-  /** The peer reached the service of the stream; see `Stream.confirm`. Called at most once. */
+  /** Called at most once, when the peer has reached the service. See `Stream.confirm`. */
   confirmed?(): void
   /**
-   * Received bytes: a view into the transport's buffer, which does not change and may be kept. The
-   * peer may send as many again only after `stream.consumed`.
+   * Delivers received bytes as a view into the transport's buffer, which is never modified and may
+   * be kept. The peer gets credit for them only after `stream.consumed`.
    */
   data(bytes: Uint8Array): void
-  /** The peer's FIN, after its last byte. */
+  /** Called when the peer's FIN arrives, after its last byte. */
   end(): void
-  /** After `write` returned false: all bytes were sent, and more may be written. */
+  /** Called after `write` returned false, once all bytes are sent and more may be written. */
   drain(): void
   /**
-   * The session has fallen silent, and the stream may stand still for minutes. A user that can do
-   * without it resets it, and takes `error` for its end. Otherwise it goes on with the peer.
+   * Called when the peer stops responding, so the stream may stall for minutes. A consumer that
+   * cannot wait should reset the stream and treat `error` as the cause. Otherwise the stream
+   * resumes when the peer does.
    */
   silent?(error: YamuxError): void
-  /**
-   * The stream ended abnormally. This is the last call. It does not follow a `reset` of this side.
-   */
+  /** The final callback for a stream that ended abnormally. Not called after a local `reset`. */
   reset(error: YamuxError): void
 }

@@ -3,8 +3,9 @@ import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
 /**
- * Reads the header that begins each stream of a network listener. `begin` either ends the stream,
- * or attaches its handler and returns it; that then gets the bytes that came after the header.
+ * Reads the header at the start of each stream of a network listener. `onHeader` must either end
+ * the stream, or attach a handler and return it. The handler receives any bytes that followed the
+ * header.
  */
 export function awaitHeader(
   stream: Stream,

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { NameResolver, SWEEP_MS } from './name-resolver.ts'
 import { LOOKUPS_MAX } from './resolver-process.ts'
 
-/** A resolver whose look-ups end when the test says so. */
+/** Creates a resolver whose lookups are completed manually by the test. */
 function start() {
   vi.useFakeTimers()
   onTestFinished(() => vi.useRealTimers())
@@ -27,7 +27,7 @@ function start() {
   return { running, answered, ask, askMany, finish }
 }
 
-test('NameResolver: questions for one name share a look-up, which outlives the first', () => {
+test('NameResolver: queries for one name share a lookup, which continues if the first is cancelled', () => {
   const { running, answered, ask, finish } = start()
   const cancel = ask('db', 'a')
   ask('db', 'b')
@@ -38,13 +38,13 @@ test('NameResolver: questions for one name share a look-up, which outlives the f
   expect([answered, running.size]).toEqual([['db', 'db'], 0])
 })
 
-test('NameResolver: a caller gets half of the free threads, and its other names wait', () => {
+test('NameResolver: a caller gets half of the free threads, and its other queries are queued', () => {
   const { running, answered, ask, askMany, finish } = start()
   askMany(200, 'a')
   expect(running.size).toBe(LOOKUPS_MAX / 2)
   askMany(200, 'b')
   expect(running.size).toBe(LOOKUPS_MAX * 0.75)
-  // The name waits in the line of a.
+  // This name is already queued for caller `a`.
   ask('a199', 'c')
   finish('a199')
   expect(answered).toEqual(['a199'])
@@ -52,7 +52,7 @@ test('NameResolver: a caller gets half of the free threads, and its other names 
   expect(answered).toHaveLength(401)
 })
 
-test('NameResolver: when all threads are taken, the next goes to a caller that has none', () => {
+test('NameResolver: when all threads are busy, the next free one goes to a caller that has none', () => {
   const { running, ask, askMany, finish } = start()
   for (const caller of 'abcdefg') askMany(100, caller)
   ask('good', 'h')
@@ -61,13 +61,13 @@ test('NameResolver: when all threads are taken, the next goes to a caller that h
   expect([running.size, running.has('good')]).toEqual([LOOKUPS_MAX, true])
 })
 
-test('NameResolver: a caller gains no threads by leaving and asking again', () => {
+test('NameResolver: a caller gains no threads by cancelling and querying again', () => {
   const { running, ask } = start()
   for (let i = 0; i < 200; i++) ask(`a${i}`, 'a')()
   expect(running.size).toBe(LOOKUPS_MAX / 2)
 })
 
-test('NameResolver: look-ups end after their clients left, once that ends no other', () => {
+test('NameResolver: cancels abandoned lookups once no other lookup is running', () => {
   const { running, answered, ask, askMany, finish } = start()
   ask('slow', 'b')
   for (const cancel of askMany(200, 'a')) cancel()
@@ -77,7 +77,7 @@ test('NameResolver: look-ups end after their clients left, once that ends no oth
   expect([answered, running.size]).toEqual([['slow'], 0])
 })
 
-test('NameResolver: names that waited behind abandoned look-ups begin when those end', () => {
+test('NameResolver: starts queued queries when the abandoned lookups ahead of them are cancelled', () => {
   const { running, askMany } = start()
   const cancels = askMany(LOOKUPS_MAX / 2 + 1, 'a')
   for (const cancel of cancels.slice(0, -1)) cancel()

@@ -1,6 +1,6 @@
 import { type Addresses, LOOKUPS_MAX, type ResolverProcess } from './resolver-process.ts'
 
-/** How often the resolver tries to end the look-ups that nobody waits for. */
+/** How often the resolver tries to cancel abandoned lookups. */
 export const SWEEP_MS = 1_000
 
 interface Question {
@@ -8,28 +8,30 @@ interface Question {
   readonly answer: (outcome: Addresses | Error) => void
 }
 
-/** The use of one caller. It exists while the caller holds a thread or waits for one. */
+/** One caller's usage. Exists while the caller holds a thread or is waiting for one. */
 interface Share {
-  /** The look-ups that it began and that still run, whether it waits for them or not. */
+  /** Running lookups that this caller started, including those it has abandoned. */
   threads: number
   readonly waiting: Set<Question>
 }
 
 /**
- * Shares the threads of a ResolverProcess among callers. A caller begins a look-up only while it
- * holds fewer threads than are free; its further names wait. So one caller gets half of the threads
- * at most, the next one half of the rest, and some stay free for callers with few names:
+ * Shares a ResolverProcess's threads fairly among callers. A caller may start a lookup only while
+ * it holds fewer threads than are free. Otherwise its query is queued. The first caller thus gets
+ * at most half of the threads, the next gets half of the rest, and some stay free for callers with
+ * few names:
  *
  *     a ████████████████████████████████ b ████████████████ free ················
  *
- * Questions for the same name share one look-up. A look-up that nobody waits for counts for the
- * caller that began it until it ends. It ends with its process, as soon as that harms no other.
+ * Queries for the same name share one lookup. An abandoned lookup counts against the caller that
+ * started it until it finishes. Once only abandoned lookups remain, they are cancelled by
+ * restarting the process.
  */
 export class NameResolver {
   private readonly process: Pick<ResolverProcess, 'lookup' | 'restart' | 'stop'>
-  /** By name: the questions that wait for its running look-up. */
+  /** Maps each name with a running lookup to the queries waiting for it. */
   private readonly running = new Map<string, Set<Question>>()
-  /** By caller, in the order of their turns. */
+  /** Usage by caller, in round-robin order. */
   private readonly shares = new Map<string, Share>()
   private sweeper: NodeJS.Timeout | undefined
 
@@ -37,7 +39,7 @@ export class NameResolver {
     this.process = process
   }
 
-  /** Calls `answer` once, and later. Returns a function that cancels the question. */
+  /** Calls `callback` once, asynchronously. Returns a function that cancels the query. */
   resolve(name: string, caller: string, answer: Question['answer']): () => void {
     const question = { name, answer }
     const share = this.shares.get(caller) ?? { threads: 0, waiting: new Set() }
@@ -52,7 +54,7 @@ export class NameResolver {
     }
   }
 
-  /** Ends the process. No question gets an answer. */
+  /** Stops the resolver process. Pending queries are never answered. */
   close(): void {
     clearTimeout(this.sweeper)
     this.running.clear()
@@ -64,7 +66,7 @@ export class NameResolver {
     for (const [caller, share] of Array.from(this.shares)) this.serve(caller, share)
   }
 
-  /** Begins as many look-ups of a caller as it may have. */
+  /** Starts as many of a caller's queued lookups as its quota allows. */
   private serve(caller: string, share: Share): void {
     for (const question of share.waiting) {
       if (this.running.get(question.name)?.add(question) === undefined) {

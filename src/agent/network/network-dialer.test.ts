@@ -5,7 +5,7 @@ import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { NetworkDialer } from './network-dialer.ts'
 import { NetworkGate } from './network-gate.ts'
 
-/** A dialer whose look-ups end when the test says so. */
+/** Creates a dialer whose lookups are completed manually by the test. */
 function dialerOf(...entries) {
   const lookups = []
   const resolverOf = (kind) => ({
@@ -28,20 +28,20 @@ function dialerOf(...entries) {
   return { gate, lookups, begin, dial }
 }
 
-test('NetworkDialer: a name that no entry could permit is not resolved', async () => {
+test('NetworkDialer: does not resolve a name that no allowlist entry could match', async () => {
   const { lookups, dial } = dialerOf('db.test:22', '192.0.2.0/24:80')
   expect(await dial('other.test')).toMatchObject({ code: 'forbidden' })
   expect(lookups).toEqual([])
 })
 
-test('NetworkDialer: a client learns only of listed names that they are unknown', async () => {
+test('NetworkDialer: reports a DNS failure to the client only for allowlisted names', async () => {
   const { lookups, dial } = dialerOf('db.test:22', '192.0.2.0/24:22')
   const outcomes = Promise.all([dial('db.test'), dial('other.test')])
   for (const { answer } of lookups) answer(Object.assign(new Error('none'), { code: 'ENOTFOUND' }))
   expect(await outcomes).toMatchObject([{ code: 'ENOTFOUND' }, { code: 'forbidden' }])
 })
 
-test('NetworkDialer: a name counts for its caller, unless the list has this very name', () => {
+test("NetworkDialer: a lookup counts against the caller's quota unless the exact name is allowlisted", () => {
   const { lookups, dial } = dialerOf('db.test:22', 'web.test:80', '*.test:22')
   void dial('db.test')
   void dial('web.test')
@@ -55,14 +55,14 @@ test('NetworkDialer: a name counts for its caller, unless the list has this very
   ])
 })
 
-test('NetworkDialer: a dial that is cancelled cancels its look-up', () => {
+test('NetworkDialer: cancelling a dial cancels its DNS lookup', () => {
   const { lookups, begin } = dialerOf('*.test:22')
   begin('a.test', '192.0.2.9', () => expect.unreachable())()
   expect(lookups).toMatchObject([{ isCancelled: true }])
 })
 
 test.each(['looked up', 'dialled'])(
-  'NetworkDialer: a target that is struck while it is %s is forbidden',
+  'NetworkDialer: denies a target that is removed from the allowlist while it is %s',
   async (step) => {
     const server = createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')

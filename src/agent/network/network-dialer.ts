@@ -15,7 +15,10 @@ import { NameResolver } from './name-resolver.ts'
 import type { NetworkGate } from './network-gate.ts'
 import { type Addresses, ResolverProcess } from './resolver-process.ts'
 
-/** The resolvers of all networks of an agent. Names that callers chose cannot delay listed ones. */
+/**
+ * The DNS resolvers shared by an agent's networks. There are two, so that arbitrary names chosen by
+ * callers cannot delay names that are listed exactly in an allowlist.
+ */
 export class NetworkResolvers {
   readonly listed: NameResolver
   readonly chosen: NameResolver
@@ -34,16 +37,15 @@ export class NetworkResolvers {
 export interface NetworkDialerOptions {
   readonly gate: Pick<NetworkGate, 'allowed' | 'enter'>
   readonly resolvers: Pick<NetworkResolvers, 'listed' | 'chosen'>
-  /** As in the TargetHeader: `203.0.113.9 as alice`. */
+  /** The caller, formatted as in TargetHeader: `203.0.113.9 as alice`. */
   readonly caller: string
 }
 
 /**
- * Dials for one caller the targets that an allow-list permits. A name is resolved once, and only
- * the addresses that passed the check are dialled, so a name server gains nothing by changing its
- * answer:
+ * Dials allowlisted targets on behalf of one caller. To prevent DNS rebinding, a name is resolved
+ * once and only the addresses that passed the check are dialled:
  *
- *     target ─▶ could an entry permit it? ─▶ resolve ─▶ check each address ─▶ dial those
+ *     target ─▶ could an entry allow it? ─▶ resolve ─▶ check each address ─▶ dial allowed ones
  */
 export class NetworkDialer implements ServiceDialer {
   private readonly dialer: SocketDialer
@@ -69,7 +71,10 @@ export class NetworkDialer implements ServiceDialer {
     }
   }
 
-  /** The list may have changed while the address was dialled. */
+  /**
+   * Wraps `done` to register the socket with the gate. Checks the address again if the allowlist
+   * changed during the dial.
+   */
   private entering(target: HostPort, done: Dialled): Dialled {
     const { gate, caller } = this.options
     const checked = gate.allowed
@@ -85,7 +90,10 @@ export class NetworkDialer implements ServiceDialer {
     }
   }
 
-  /** The refusal is the same whatever a name resolves to: it tells nothing about the network. */
+  /**
+   * Returns the allowed addresses or an error. The denial is the same whatever the name resolves
+   * to, so it reveals nothing about the network.
+   */
   private permitted(target: HostPort, found: Addresses | Error): Addresses | Error {
     const { allowed } = this.options.gate
     if (found instanceof Error && allowed.lists(target)) return found
@@ -94,7 +102,7 @@ export class NetworkDialer implements ServiceDialer {
     return permitted.length > 0 ? permitted : refusalOf(target)
   }
 
-  /** Calls `found` later. Returns a function that ends the look-up, if there is one. */
+  /** Resolves the target and calls `onResolved` asynchronously. Returns a cancel function. */
   private findAddresses(target: HostPort, found: (outcome: Addresses | Error) => void): () => void {
     const { gate, resolvers, caller } = this.options
     const { allowed } = gate
@@ -104,7 +112,7 @@ export class NetworkDialer implements ServiceDialer {
       queueMicrotask(() => found(family === 0 ? [] : [{ address: host, family }]))
       return () => {}
     }
-    // Each listed name has a share of its own, whoever asks for it.
+    // Each listed name gets its own thread quota, regardless of the caller.
     if (allowed.listsExactly(target)) return resolvers.listed.resolve(host, host, found)
     return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), found)
   }

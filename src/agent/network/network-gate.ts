@@ -3,24 +3,25 @@ import { AllowList } from '../../net/limits/allow-list.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
-/** The settings of a network that change while its listener runs. */
+/** The network settings that can change without restarting the listener. */
 export interface NetworkList {
   readonly allow: readonly string[]
-  /** The nodes do not learn the entries. */
+  /** If true, the allowlist entries are not sent to the nodes. */
   readonly withholdAllow: boolean
 }
 
-/** A connection into the network: what was asked for, and the address that was reached. */
+/** An open connection into the network: the requested target and the IP address it reached. */
 export interface Passage {
   readonly target: HostPort
   readonly address: string
-  /** As in the TargetHeader. */
+  /** The caller, formatted as in TargetHeader. */
   readonly caller: string
 }
 
 /**
- * The allow-list of a network, and every connection that it has let through. NetworkDialer enters
- * each one here, so a new list reaches all of them: those of clients, kept ones, and checks.
+ * Holds a network's allowlist and tracks every connection it has admitted. NetworkDialer registers
+ * each connection here, so an allowlist change applies to client connections, pooled connections
+ * and health checks alike.
  */
 export class NetworkGate {
   private readonly open = new Map<Socket, Passage>()
@@ -28,14 +29,17 @@ export class NetworkGate {
   list: NetworkList
   allowed: AllowList
 
-  /** `ended` hears of each connection that a new list ends. */
+  /** `onRevoked` is called for each connection that an allowlist change closes. */
   constructor(list: NetworkList, ended: (passage: Passage) => void) {
     this.list = list
     this.allowed = new AllowList(list.allow)
     this.ended = ended
   }
 
-  /** Resets the connections that the list does not permit. Returns whether it has other entries. */
+  /**
+   * Replaces the allowlist and resets connections it no longer allows. Returns true if the entries
+   * changed.
+   */
   replace(list: NetworkList): boolean {
     const isSame = list.allow.join() === this.list.allow.join()
     this.list = list

@@ -13,9 +13,9 @@ import { NetworkGate, type NetworkList } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
 import { NetworkServices } from './network-services.ts'
 
-/** Registers one endpoint, and takes connections and requests to the targets of its list. */
+/** Registers one endpoint and forwards its connections and requests to allowlisted targets. */
 export class NetworkListener extends ConnectionListener {
-  /** A network is not down when a target is. */
+  /** A network has no overall health state: one target being down does not affect the rest. */
   readonly service = undefined
   private readonly resolvers: NetworkResolvers
   private readonly dialer = new SocketDialer()
@@ -42,7 +42,7 @@ export class NetworkListener extends ConnectionListener {
     return super.exchangeCount + this.services.exchangeCount
   }
 
-  /** The list holds from now on, also for open connections. */
+  /** Applies a new allowlist immediately, including to open connections. */
   setList(list: NetworkList): void {
     if (this.gate.replace(list)) this.services.listChanged()
   }
@@ -61,7 +61,10 @@ export class NetworkListener extends ConnectionListener {
     awaitHeader(stream, (header) => this.begin(stream, header, halfCloses))
   }
 
-  /** Without a tunnel, no node could say that a service is gone, as with a deleted tenant. */
+  /**
+   * Closes pooled connections. Without a tunnel, no node can report that a service was removed, for
+   * example because its tenant was deleted.
+   */
   override disconnected(): void {
     this.services.releaseAll()
   }
@@ -101,7 +104,7 @@ export class NetworkListener extends ConnectionListener {
       halfCloses,
       about,
       connected: ({ remoteAddress }) => {
-        // A TCP connection says nothing about the target's certificate.
+        // A successful TCP connection says nothing about a TLS target's certificate.
         if (service?.isTls === false) service.note('')
         this.logAccess('connection opened', { ...about, address: remoteAddress })
       },
@@ -117,7 +120,7 @@ export class NetworkListener extends ConnectionListener {
     return new NetworkDialer(this.dialer, { gate: this.gate, resolvers: this.resolvers, caller })
   }
 
-  /** The connections that the agent opens for a service are logged and counted like all others. */
+  /** Creates a network service's dialer, which logs and counts connections like any others. */
   private dialerOfService({ id, target }: ServiceDefinition): ServiceDialer {
     const about = { target, caller: `service ${id}` }
     const dialer = this.dialerOf(about.caller)

@@ -15,16 +15,18 @@ import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { FailureReasons } from '../service/service-failure.ts'
 
 export interface NetworkServiceOptions {
-  /** Dials only what the allow-list permits. */
+  /** A dialer that enforces the allowlist. */
   readonly dialer: ServiceDialer
-  /** How long the target may take to accept a connection. */
+  /** Timeout for connecting to the target. */
   readonly timeoutMs: number
   readonly turn: TurnFlush
-  /** Shared by all services of a network, so that a thousand checks do not stop the agent. */
+  /** Queues health checks across a network's services, so thousands cannot stall the agent. */
   readonly checks: HandshakeQueue
 }
 
-/** As for an HTTP listener with its default settings, but fewer: a network has many services. */
+/**
+ * The HTTP listener's defaults, but with fewer idle connections, as a network has many services.
+ */
 const KEPT = {
   idleMax: 256,
   idleTimeoutMs: 90_000,
@@ -34,28 +36,28 @@ const KEPT = {
 } as const
 
 /**
- * How long the outcome of a request, a connection or a check stands for the state of the target.
- * Servers such as MySQL and sshd hold connections without a login against their host, so a TCP
- * target that works is checked least often.
+ * How long the result of a request, connection or health check is cached as the target's state.
+ * Servers such as MySQL and sshd penalize hosts that connect without logging in, so healthy TCP
+ * targets are checked least often.
  */
 const FRESH_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
 
 const NO_CHANGES = { set: [], setFromFile: [], remove: [] }
 
-/** A network service at the agent: its kept connections, and whether its target is reached. */
+/** The agent's state for one network service: its connection pool and its target's reachability. */
 export class NetworkService {
   readonly target: HostPort
   readonly caller: string
   readonly reasons: FailureReasons
   readonly rewrite: HeadRewrite | undefined
-  /** When a stream or a question last named it. */
+  /** When a stream or a status query last referred to this service. */
   usedMs = performance.now()
   private readonly options: NetworkServiceOptions
   private readonly tlsOptions: ClientTlsOptions | undefined
   private tls: ClientTls | undefined
   private readonly freshMs: number
   private kept: SocketPool | undefined
-  /** Undefined while nothing is known. The cause is '' if the target was reached. */
+  /** Why the target is unreachable. Empty if it is reachable, undefined if unknown. */
   private cause: string | undefined
   private knownMs = 0
   private check: { readonly done: Promise<void>; cancel(): void } | undefined
@@ -84,7 +86,7 @@ export class NetworkService {
     return this.tlsOptions !== undefined
   }
 
-  /** The connections for requests, or the reason why the authorities cannot be used. */
+  /** Returns the HTTP connection pool, or an error message if the root CAs cannot be loaded. */
   pool(): SocketPool | string {
     if (this.kept !== undefined) return this.kept
     const tls = this.loadTls()
@@ -101,25 +103,28 @@ export class NetworkService {
     }))
   }
 
-  /** Closes the kept connections; those in use close after their request. */
+  /** Closes the pooled connections. Those in use close after their request. */
   release(): void {
     this.kept?.close()
     this.kept = undefined
   }
 
-  /** `cause` is '' if the target was reached. */
+  /** Records why the target is unreachable. An empty `cause` means it was reached. */
   note(cause: string): void {
     this.cause = cause
     this.knownMs = performance.now()
   }
 
-  /** What was known of the target no longer holds, because the list has changed. */
+  /** Discards the cached reachability, which an allowlist change invalidates. */
   forget(): void {
     this.cause = undefined
     this.check?.cancel()
   }
 
-  /** Why the target is out of reach; '' if it is not. Dials it unless that is known. */
+  /**
+   * Returns why the target is unreachable, or '' if it is reachable. Dials it if the cache is
+   * stale.
+   */
   async state(): Promise<string> {
     const freshMs = this.cause === '' ? this.freshMs : FRESH_MS.failed
     if (this.cause === undefined || performance.now() - this.knownMs >= freshMs) {
@@ -132,7 +137,7 @@ export class NetworkService {
     return this.cause ?? `${formatHostPort(this.target)} has not accepted a connection yet`
   }
 
-  /** Loading authorities takes a millisecond, so it waits for their first use. */
+  /** Loads the TLS settings lazily, because parsing the root CAs takes about a millisecond. */
   private loadTls(): ClientTls | string | undefined {
     try {
       return this.tlsOptions && (this.tls ??= new ClientTls(this.tlsOptions))
@@ -164,7 +169,7 @@ export class NetworkService {
     return { done, cancel }
   }
 
-  /** Connects and closes. Calls `end` later with the cause, unless it is cancelled. */
+  /** Connects to the target and disconnects. Calls `onDone` asynchronously, unless cancelled. */
   private dialOnce(end: (cause: string) => void): () => void {
     const { target, options } = this
     const tls = this.loadTls()

@@ -18,19 +18,23 @@ import { NetworkService, type NetworkServiceOptions } from './network-service.ts
 export interface NetworkServicesOptions {
   readonly gate: Pick<NetworkGate, 'list'>
   readonly optionsFor: (definition: ServiceDefinition) => NetworkServiceOptions
-  /** A request got no whole response from its target. */
+  /** Called when a request does not get a complete response from its target. */
   readonly failed: (service: NetworkService, failure: ServiceFailure) => void
-  /** A request is over. */
+  /** Called when a request finishes. */
   readonly closed: () => void
 }
 
-/** Four times the services that a network may have: a changed one leaves its definition behind. */
+/**
+ * Four times a network's service limit, because editing a service leaves its old definition cached.
+ */
 const DEFINITIONS_MAX = 4_000
 
-/** Nodes send no spans for the requests of a network. */
+/** Network requests are not traced, because nodes send no spans for them. */
 const NO_TRACER = { begin: () => undefined }
 
-/** The services that nodes have described to a network listener, and their HTTP requests. */
+/**
+ * The network services that nodes have defined for a listener, and their in-flight HTTP requests.
+ */
 export class NetworkServices {
   private readonly options: NetworkServicesOptions
   private readonly services = new Map<string, NetworkService>()
@@ -41,19 +45,22 @@ export class NetworkServices {
     this.options = options
   }
 
-  /** Requests in flight. */
+  /** Number of requests in flight. */
   get exchangeCount(): number {
     return this.exchanges.size
   }
 
-  /** Undefined for a key that is not known, and comes without its definition. */
+  /**
+   * Looks up a service by key, adding it if needed. Returns undefined if the key is unknown and no
+   * definition is given.
+   */
   find(key: string, definition: ServiceDefinition | undefined): NetworkService | undefined {
     const service = this.services.get(key) ?? (definition && this.add(definition))
     if (service !== undefined) service.usedMs = performance.now()
     return service
   }
 
-  /** The definition stays, for nodes that have not heard of the change yet. */
+  /** Closes a service's pooled connections. Keeps its definition for nodes that still use it. */
   release(key: string): void {
     this.services.get(key)?.release()
   }
@@ -66,7 +73,7 @@ export class NetworkServices {
     for (const service of this.services.values()) service.forget()
   }
 
-  /** Takes the request of the stream to the service's target. */
+  /** Forwards the stream's request to the service's target. */
   request(stream: Stream, service: NetworkService, halfCloses: boolean): StreamHandler | undefined {
     const pool = service.pool()
     if (typeof pool === 'string') {
@@ -100,7 +107,7 @@ export class NetworkServices {
     return exchange
   }
 
-  /** Reads a node's question from the stream, and answers it. */
+  /** Reads a node's status query from the stream and answers it. */
   question(stream: Stream): StreamHandler {
     const message = new ShortMessage(stream, QUESTION_BYTES_MAX, (text) => {
       void this.answer(stream, text ?? '')
@@ -109,7 +116,7 @@ export class NetworkServices {
     return message
   }
 
-  /** The listener leaves: upgraded connections whose client is gone end. */
+  /** Starts draining: upgraded connections whose client is gone are closed. */
   drain(): void {
     this.upgraded.start()
   }

@@ -12,7 +12,7 @@ function start(file?) {
 
 const LOCALHOST = await lookup('localhost', { all: true })
 
-test('ResolverProcess: a name has the addresses that it has in this process', async () => {
+test('ResolverProcess: resolves a name to the same addresses as an in-process lookup', async () => {
   const { resolver, warnings, ask } = start()
   expect(await ask('localhost')).toEqual(LOCALHOST)
   resolver.restart()
@@ -20,14 +20,14 @@ test('ResolverProcess: a name has the addresses that it has in this process', as
   expect(warnings).toEqual([])
 })
 
-test('ResolverProcess: an error keeps its code and its system call', async () => {
+test("ResolverProcess: preserves an error's code and syscall", async () => {
   // No name server is asked for a name that is too long.
   const name = 'a'.repeat(300)
   const { code, syscall, message } = await lookup(name).catch((error) => error)
   expect(await start().ask(name)).toMatchObject({ code, syscall, message })
 })
 
-test('ResolverProcess: a process that died fails its look-ups, and is replaced', async () => {
+test('ResolverProcess: fails pending lookups when the process dies, then starts a new one', async () => {
   const { resolver, warnings, ask } = start()
   await ask('localhost')
   resolver.child.kill('SIGKILL')
@@ -37,7 +37,7 @@ test('ResolverProcess: a process that died fails its look-ups, and is replaced',
 })
 
 test.each(['/no/such/program', '/dev/null/program', 'false'])(
-  'ResolverProcess: names resolve although %s does not start',
+  'ResolverProcess: still resolves names when %s fails to start',
   async (file) => {
     const { warnings, ask } = start(file)
     expect([await ask('localhost'), await ask('localhost')]).toEqual([LOCALHOST, LOCALHOST])

@@ -8,19 +8,20 @@ import { describeError, toError } from '../../std/errors.ts'
 
 export type Addresses = readonly LookupAddress[]
 
-/** The look-ups that run at once in one process. */
+/** Maximum number of concurrent lookups per resolver process. */
 export const LOOKUPS_MAX = 64
 
-/** How long the agent does without a process after one could not start. */
+/** How long to wait before retrying after the resolver process fails to start. */
 const START_PAUSE_MS = 60_000
 
 /**
- * The program of the process. It is a text, so that Node starts it without loading Piko.
+ * Source code of the resolver process. It is a string so that Node can run it without loading Piko.
  *
- * - Terminals and service managers send signals to all processes of the agent, which still needs
- *   this one while it drains. SIGUSR1 would open Node's debugger.
- * - It ends by SIGKILL, because `exit` waits for the threads.
- * - The first job for the pool starts all its threads, or aborts the process.
+ * - It ignores signals. Terminals and service managers signal all of the agent's processes, but the
+ *   agent needs the resolver while it drains. SIGUSR1 would start Node's debugger.
+ * - It exits with SIGKILL, because `exit` waits for the threads.
+ * - It submits one thread pool job at startup, which either starts all threads or aborts the
+ *   process.
  */
 const PROGRAM = `{
   const { lookup } = process.getBuiltinModule('node:dns')
@@ -41,23 +42,23 @@ type Message = 'started' | { name: string; found?: Addresses; error: { message: 
 
 type Found = (outcome: Addresses | Error) => void
 
-/** Runs the program in a single executable, which takes no program as an argument. Never ends. */
+/** Runs the resolver inside the single executable, which does not support `-e`. Never returns. */
 export async function runResolver(): Promise<never> {
   runInThisContext(PROGRAM)
   return new Promise(() => {})
 }
 
 /**
- * Looks up names with the system's `getaddrinfo`, in a child process that starts with the first.
+ * Resolves names with the system's `getaddrinfo` in a child process, started on first use.
  *
- * Only `getaddrinfo` knows all sources of names: hosts files, search domains, mDNS, the resolvers
- * of a VPN. But it blocks a thread and cannot be cancelled, and Node has two such threads for the
- * whole process, including its worker threads. A child process has its own, and can be killed.
+ * Only `getaddrinfo` covers every name source: hosts files, search domains, mDNS and VPN resolvers.
+ * But it blocks a thread and cannot be cancelled, and Node allows only two concurrent calls per
+ * process, including worker threads. A child process has its own thread pool and can be killed.
  */
 export class ResolverProcess {
   private readonly logger: Pick<Logger, 'warn'>
   private readonly file: string
-  /** What the child was asked, by name. */
+  /** Callbacks of the pending lookups, by name. */
   private readonly asked = new Map<string, Found>()
   private child: ChildProcess | undefined
   private nextStartMs = 0
@@ -67,26 +68,28 @@ export class ResolverProcess {
     this.file = file
   }
 
-  /** Calls `found` later. The caller asks for a name again only after that, or a restart. */
+  /**
+   * Calls `callback` asynchronously. Do not look up the same name again before that, or a restart.
+   */
   lookup(name: string, found: Found): void {
     this.start()
     if (this.child === undefined) return lookUpHere(name, found)
     this.asked.set(name, found)
-    // Without descriptors a child has no channel. Its failure follows.
+    // If file descriptors ran out, the child has no IPC channel. An error event will follow.
     if (this.child.connected) this.child.send({ name, order: getDefaultResultOrder() }, () => {})
   }
 
-  /** Ends all look-ups without an answer. The next process starts now, before anybody waits. */
+  /** Drops all pending lookups and starts a new process right away, ready for the next lookup. */
   restart(): void {
     this.stop()
     this.start()
   }
 
-  /** Kills the child, and returns the look-ups that it has not answered. */
+  /** Kills the child and returns its unanswered lookups. */
   stop(): readonly (readonly [string, Found])[] {
     const ended = [...this.asked]
     this.asked.clear()
-    // A child that could not start has no process.
+    // A child that failed to spawn has no PID.
     if (this.child?.pid !== undefined) this.child.kill('SIGKILL')
     this.child = undefined
     return ended
@@ -100,7 +103,7 @@ export class ResolverProcess {
           ...process.env,
           NODE_OPTIONS: '',
           PIKO_WORKER: 'resolver',
-          // libuv lets look-ups use half of its threads.
+          // libuv uses at most half of its threads for DNS lookups.
           UV_THREADPOOL_SIZE: String(2 * LOOKUPS_MAX),
         },
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
@@ -134,7 +137,7 @@ export class ResolverProcess {
     child.channel?.unref()
   }
 
-  /** Names still resolve where the system allows no further processes or threads. */
+  /** Falls back to in-process lookups, for systems that allow no more processes or threads. */
   private couldNotStart(reason: string): void {
     this.logger.warn('no process for names could start: slow names delay others', { reason })
     this.nextStartMs = performance.now() + START_PAUSE_MS

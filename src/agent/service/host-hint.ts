@@ -1,15 +1,18 @@
 import { type Fields, fieldValue } from '../../http/fields.ts'
 
-/** The statuses with which services refuse a Host that they do not know. */
+/** Statuses that services use to reject an unknown Host header. */
 const REFUSALS: ReadonlySet<number> = new Set([400, 403, 421])
-/** How many of the first responses count. */
+/** Only this many initial responses are examined. */
 const RESPONSES_MAX = 10
 
 export const HOST_HINT =
   'the service refuses requests, perhaps for their Host: --host-header rewrite may help ' +
   '(host_header in a file)'
 
-/** Notices, once, a service that refuses its first requests while their Host is not its own. */
+/**
+ * Detects a service that rejects its first requests while their Host header differs from the
+ * service's address. Triggers at most once.
+ */
 export class HostHint {
   private readonly ownHost: string
   private remaining = RESPONSES_MAX
@@ -18,7 +21,7 @@ export class HostHint {
     this.ownHost = ownHost.toLowerCase()
   }
 
-  /** Whether this response of the service calls for the hint. */
+  /** Returns true if this response should trigger the hint. */
   isDue(status: number, asked: Readonly<Fields>): boolean {
     if (this.remaining === 0) return false
     this.remaining -= 1

@@ -22,9 +22,9 @@ export interface Http1CarrierOptions {
 }
 
 /**
- * One request on an HTTP/1.1 connection of the pool. The connection returns to the pool when the
- * request and the response are complete. When a kept connection turns out to be closed, the request
- * is sent again on a new one, if that is safe.
+ * Sends one request over a pooled HTTP/1.1 connection. The connection returns to the pool once both
+ * request and response are complete. If a reused connection turns out to be closed, the request is
+ * retried on a new one, provided that is safe.
  */
 export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   private readonly handler: ServiceCarrierHandler
@@ -33,7 +33,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   private readonly isChunked: boolean
   private service: PooledSocket
   private reader: ResponseReader
-  /** The end of a chunked body, once it was written. */
+  /** The terminating chunk of a chunked body, saved for a retry once it has been written. */
   private lastChunk: Uint8Array | undefined
   private isOver = false
 
@@ -81,9 +81,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   release(isRequestComplete: boolean): void {
     this.isOver = true
     const { service, reader, handler } = this
-    // Early bytes of an upgrade that the service did not accept were never sent to it.
+    // If the service declined an upgrade, the client's early data was never sent to it.
     const mayServeAgain = handler.response.keepsAlive && isRequestComplete && !reader.bodyMayFollow
-    // A service that has refused an upgrade may have stopped reading HTTP, as node:http does.
+    // A service that rejected an upgrade may have stopped parsing HTTP, as node:http does.
     const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
     if (!mayServeAgain || isRefusedUpgrade) return service.destroy()
     if (offersBoundAuth(handler.response.fields)) this.service.bind(this.request.connectionId)
@@ -95,7 +95,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.service.destroy()
   }
 
-  // Events of the socket.
+  // Socket events.
 
   received(chunk: Uint8Array): void {
     const { service, reader, handler } = this
@@ -103,7 +103,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     if (!this.isOver) handler.response.flush()
     if (reader.violation !== undefined) handler.refusedResponse(reader.violation)
     else if (reader.upgraded) this.upgraded(rest)
-    // Bytes after the response belong to no request, and must not reach another client.
+    // Bytes after the response belong to no request and must not leak to another client.
     else if (rest.length > 0) service.destroy()
     else if (!this.isOver && !handler.response.writable) service.pause()
   }
@@ -121,7 +121,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const { service, handler, options } = this
     const mayRetry = service.reused && service.receivedBytes === 0 && handler.isReplayable
     if (!mayRetry) return handler.lost(error)
-    // The old socket has ended; its later events must not reach this carrier.
+    // Destroy the old socket so that its late events do not reach this request.
     service.destroy()
     this.service = options.pool.dial(this)
     this.reader = this.responseReader()
@@ -130,8 +130,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   /**
-   * The socket on which this client connection has logged in, else one that is not logged in. A
-   * login without a known client connection gets a new socket, which serves no other request.
+   * Picks the socket that this client connection has authenticated on (NTLM, for example), or else
+   * an unauthenticated one. If the client connection is unknown, connection-bound authentication
+   * gets a new socket that is never reused.
    */
   private takeSocket(): PooledSocket {
     const { upgrade, connectionId, hasBoundAuth } = this.request
@@ -165,7 +166,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 }
 
-/** Upgrades and logins belong to one connection, which HTTP/2 shares. */
+/** Upgrades and connection-bound authentication need a dedicated connection, so not HTTP/2. */
 export function needsHttp1(
   { head, upgrade, hasBoundAuth, connectionId }: ServiceRequest,
   pool: Pick<SocketPool, 'hasBound'>,

@@ -12,7 +12,7 @@ import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
-/** Requests of a tunnel at an HTTP/2 service that sends its frames as written here. */
+/** Tests tunnel requests against an HTTP/2 service that replies with scripted frames. */
 
 const { NGHTTP2_CANCEL, NGHTTP2_HTTP_1_1_REQUIRED, NGHTTP2_NO_ERROR, NGHTTP2_REFUSED_STREAM } =
   constants
@@ -87,7 +87,7 @@ async function start(
   return { service, request, connectionOf }
 }
 
-test('a response with a length keeps it', async () => {
+test('a response keeps its Content-Length', async () => {
   const { request } = await start(WHOLE)
   const { stream, done } = request(GET)
   await done
@@ -95,7 +95,7 @@ test('a response with a length keeps it', async () => {
   expect(stream.calls).toEqual([head, 'hi', 'end'])
 })
 
-test('a response without a length is chunked, with its trailers', async () => {
+test('a response without a Content-Length is sent chunked, with its trailers', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK]),
     frames.data(id, 'hi'),
@@ -128,7 +128,7 @@ test.each([
   expect(stream.calls[0]).toMatch(/\r\n\r\n$/)
 })
 
-test.each(['000', '099'])('the status %s is a 502', async (status) => {
+test.each(['000', '099'])('response status %s becomes a 502', async (status) => {
   const { request } = await start(({ id }) => [frames.head(id, [[':status', status]])])
   const { stream, done } = request(GET)
   await done
@@ -158,7 +158,7 @@ test.each([
       return []
     },
   ],
-])('a response that %s truncates never ends cleanly', async (_, respond) => {
+])('a response truncated by %s never ends cleanly', async (_, respond) => {
   const { request } = await start(respond)
   const { stream, done } = request(GET)
   await done
@@ -166,7 +166,7 @@ test.each([
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('a request that was refused is sent again, once', async () => {
+test('a refused request is retried once', async () => {
   const refused = ({ id }: Http2Request) => [frames.reset(id, NGHTTP2_REFUSED_STREAM)]
   const { request, service } = await start((sent) =>
     service.requests.length === 1 ? refused(sent) : WHOLE(sent),
@@ -182,7 +182,7 @@ test('a request that was refused is sent again, once', async () => {
   expect(other.service.requests.length).toBe(2)
 })
 
-test('a refused request with a long body is not sent again', async () => {
+test('a refused request with a large body is not retried', async () => {
   const { request, service } = await start(({ id }) => [frames.reset(id, NGHTTP2_REFUSED_STREAM)])
   const { stream, done } = request(LARGE_POST)
   await done
@@ -190,7 +190,7 @@ test('a refused request with a long body is not sent again', async () => {
   expect(service.requests.length).toBe(1)
 })
 
-test('a refusal is reported only if no earlier attempt may have been processed', async () => {
+test('REFUSED_STREAM is passed on only if no earlier attempt could have been processed', async () => {
   const { request, service } = await start(({ id, socket }) => {
     const count = service.requests.length
     if (count === 1) return WHOLE({ id, socket, connection: 0 })
@@ -207,7 +207,7 @@ test('a refusal is reported only if no earlier attempt may have been processed',
   expect(service.requests.length).toBe(5)
 })
 
-test('a gRPC response with a length has its status for a node without late trailers', async () => {
+test('a gRPC response with a Content-Length keeps its grpc-status when the node lacks late-trailers', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK, ['content-type', 'application/grpc'], ['content-length', '2']]),
     frames.data(id, 'hi'),
@@ -218,7 +218,7 @@ test('a gRPC response with a length has its status for a node without late trail
   expect(stream.calls.join('')).toMatch(/chunked.*\r\nhi\r\n0\r\ngrpc-status: 0\r\n\r\nend$/s)
 })
 
-test('requests that a leaving service has not read go to another connection', async () => {
+test('requests left unread by a service that is shutting down are retried on another connection', async () => {
   const { request, service } = await start((sent) =>
     sent.connection === 0 ? [frames.goAway(0, NGHTTP2_NO_ERROR)] : WHOLE(sent),
   )
@@ -228,7 +228,7 @@ test('requests that a leaving service has not read go to another connection', as
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, 1])
 })
 
-test('a GET is sent again when a used connection ends, a POST gets a 502', async () => {
+test('when a reused connection closes, a GET is retried and a POST gets a 502', async () => {
   const { request, service } = await start((sent) => {
     if (sent.id === 1) return WHOLE(sent)
     sent.socket.destroy()
@@ -244,7 +244,7 @@ test('a GET is sent again when a used connection ends, a POST gets a 502', async
   expect(post.stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
 })
 
-test('a cancelled request is cancelled at the service', async () => {
+test('cancelling a request resets its stream at the service', async () => {
   const { request, service } = await start(TRUNCATED)
   const { exchange, stream } = request(GET)
   await eventually(() => expect(stream.calls.join('')).toContain('part'))
@@ -252,7 +252,7 @@ test('a cancelled request is cancelled at the service', async () => {
   await eventually(() => expect(service.resets).toEqual([NGHTTP2_CANCEL]))
 })
 
-test('a response ends when the tunnel has drained', async () => {
+test('a response ends only once the tunnel has drained', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK]),
     frames.data(id, 'one'),
@@ -267,7 +267,7 @@ test('a response ends when the tunnel has drained', async () => {
   expect(stream.calls.join('')).toContain('two')
 })
 
-test('a response that a leaving service truncates never ends cleanly', async () => {
+test('a response truncated by a service that is shutting down never ends cleanly', async () => {
   const { request, service } = await start((sent) => [
     ...TRUNCATED(sent),
     frames.goAway(sent.id, NGHTTP2_NO_ERROR),
@@ -279,7 +279,7 @@ test('a response that a leaving service truncates never ends cleanly', async () 
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('a response that is reset behind its whole length ends cleanly', async () => {
+test('a response that is reset after its full Content-Length ends cleanly', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK, ['content-length', '2']]),
     frames.data(id, 'hi'),
@@ -290,7 +290,7 @@ test('a response that is reset behind its whole length ends cleanly', async () =
   expect(stream.calls.slice(1)).toEqual(['hi', 'end'])
 })
 
-/** A whole response waits for a full tunnel, at a service that takes one request at a time. */
+/** Buffers a complete response behind a full tunnel. The service allows one stream at a time. */
 async function startPaused() {
   const { request, service } = await start(({ id }) => [
     frames.settings([[constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1]]),
@@ -305,7 +305,7 @@ async function startPaused() {
   return { request, service, ...paused }
 }
 
-test('a whole response that is cancelled while it waits frees its stream', async () => {
+test('cancelling a complete but still buffered response frees its stream', async () => {
   const { request, service, exchange } = await startPaused()
   exchange.reset()
   await service.ping()
@@ -314,7 +314,7 @@ test('a whole response that is cancelled while it waits frees its stream', async
 })
 
 test.each(['end', 'resetAndDestroy'] as const)(
-  'a whole response that waits outlasts its connection: %s',
+  'a complete, buffered response survives the loss of its connection: %s',
   async (close) => {
     const { service, stream, exchange, done } = await startPaused()
     const { socket } = service.requests[0] as Http2Request
@@ -325,14 +325,14 @@ test.each(['end', 'resetAndDestroy'] as const)(
   },
 )
 
-test('a truncated response breaks off although the upload is stuck', async () => {
+test('a truncated response is aborted even while the upload is blocked', async () => {
   const { request } = await start((sent) => [...TRUNCATED(sent), frames.reset(sent.id, 0)])
   const { stream, done } = request(LARGE_POST)
   await done
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('an early response frees its stream although the upload is stuck', async () => {
+test('an early response frees its stream even while the upload is blocked', async () => {
   const { request, service } = await start((sent) => [
     frames.settings([[constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1]]),
     ...TRUNCATED(sent),
@@ -356,7 +356,7 @@ test.each([
   [NGHTTP2_REFUSED_STREAM, 1, false],
   [NGHTTP2_HTTP_1_1_REQUIRED, 1, false],
   [NGHTTP2_REFUSED_STREAM, 0, true],
-])('GOAWAY with code %i and last stream %i resends a POST: %s', async (code, lastId, isResent) => {
+])('after GOAWAY with code %i and last stream ID %i, a POST is retried: %s', async (code, lastId, isResent) => {
   const { request } = await start(({ socket }) => {
     socket.end(frames.goAway(lastId, code))
     return []
@@ -367,7 +367,7 @@ test.each([
   expect(resend.mock.calls.length > 0).toBe(isResent)
 })
 
-test('a request that is refused during its response is not sent again', async () => {
+test('a request refused after its response has started is not retried', async () => {
   const { request, service } = await start((sent) => [
     ...TRUNCATED(sent),
     frames.reset(sent.id, NGHTTP2_REFUSED_STREAM),
@@ -377,7 +377,7 @@ test('a request that is refused during its response is not sent again', async ()
   expect([stream.calls.at(-1), service.requests.length]).toEqual(['reset', 1])
 })
 
-test('repeated fields and trailers of a response stay apart', async () => {
+test('repeated response headers and trailers are not merged', async () => {
   const twice = (name) =>
     [
       [name, 'a'],
@@ -397,7 +397,7 @@ test.each([
   ['a field of a connection', [OK, ['connection', 'close']], 'connection is not allowed in HTTP/2'],
   ['a length that is no number', [OK, ['content-length', 'x']], 'invalid content-length'],
   ['no status', [['x', 'a']], 'invalid :status'],
-] as const)('a response with %s is refused, with the reason', async (_, fields, rule) => {
+] as const)('a response with %s is rejected with a reason', async (_, fields, rule) => {
   const { request } = await start(({ id }) => [frames.head(id, fields)])
   const { stream, exchange, done } = request(GET)
   await done
@@ -408,7 +408,7 @@ test.each([
 test.each([
   [64, 200],
   [65, 502],
-])('%i interim responses end in a %i', async (length, status) => {
+])('%i informational responses result in status %i', async (length, status) => {
   const { request } = await start((sent) => [
     ...Array.from({ length }, () => frames.head(sent.id, [[':status', '103']])),
     ...WHOLE(sent),
@@ -421,7 +421,7 @@ test.each([
 test.each([
   [NGHTTP2_REFUSED_STREAM, true],
   [NGHTTP2_CANCEL, undefined],
-])('the error of a reset has its code %i, and unprocessed: %s', async (code, isUnprocessed) => {
+])('a reset is reported with its error code %i and isUnprocessed: %s', async (code, isUnprocessed) => {
   const { request } = await start(({ id }) => [frames.reset(id, code)])
   const { exchange, done } = request(POST)
   const lost = vi.spyOn(exchange, 'lost')
@@ -430,7 +430,7 @@ test.each([
   expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
 })
 
-test('a service gets no credit for bytes that wait in a full tunnel', async () => {
+test('the service gets no flow-control credit for bytes buffered in a full tunnel', async () => {
   const piece = 'a'.repeat(16 * 1024)
   const { request, service } = await start(({ id }) => [
     frames.head(id, [OK]),
@@ -461,29 +461,29 @@ const LARGE_HEAD = get(field(4_097))
 const LATE_POST = post('Content-Length: 4\r\n', 'bo')
 
 test.each([
-  ['a field of 4 KiB', get(field(4_096)), true],
-  ['a longer field', LARGE_HEAD, false],
+  ['a 4 KiB header', get(field(4_096)), true],
+  ['a header over 4 KiB', LARGE_HEAD, false],
   ['a long target', GET.replace('/', '/'.repeat(4_097)), false],
   ['a head of 8 KiB', get(field(4_096) + field(3_991)), true],
   ['a longer head', get(field(4_096) + field(3_992)), false],
-  ['64 fields', get(field(2).repeat(63)), true],
-  ['65 fields', get(field(2).repeat(64)), false],
+  ['64 headers', get(field(2).repeat(63)), true],
+  ['65 headers', get(field(2).repeat(64)), false],
   ['a body of 32 KiB', sized(32_768), true],
   ['a longer body', sized(32_769), false],
   ['a body that is late', LATE_POST, false],
   ['a body without a length', post(CHUNKED), false],
-  ['no trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}\r\n`, true],
-  ['trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}x: 1\r\n\r\n`, false],
-  ['the stream of a gRPC call', post(GRPC + CHUNKED), true],
+  ['no trailers after its body', `${sized(4, TRAILERS_FOLLOW)}\r\n`, true],
+  ['trailers after its body', `${sized(4, TRAILERS_FOLLOW)}x: 1\r\n\r\n`, false],
+  ['a streaming gRPC body', post(GRPC + CHUNKED), true],
   ['announced trailers in a gRPC call', post(GRPC + CHUNKED + ANNOUNCED), false],
   ['a large head of a gRPC call', post(GRPC + CHUNKED + field(4_097)), false],
-])('whether a request with %s shares a connection', async (_, text, shares) => {
+])('picks a shared or dedicated connection for a request with %s', async (_, text, shares) => {
   const { connectionOf } = await start(SILENT)
   const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
   expect(connections).toEqual([0, shares ? 0 : 1, 0])
 })
 
-test('a body in the next frame of the same read shares a connection', async () => {
+test('a request whose body arrives in the next frame of the same read uses a shared connection', async () => {
   const { request, connectionOf, service } = await start(WHOLE)
   await connectionOf(GET)
   const { exchange, done } = request(LATE_POST)
@@ -492,7 +492,7 @@ test('a body in the next frame of the same read shares a connection', async () =
   expect(service.requests[1]?.connection).toBe(0)
 })
 
-test('a connection of its own serves the next request, unless it had trailers', async () => {
+test('a dedicated connection is reused unless its last request had trailers', async () => {
   const { request, service } = await start(WHOLE)
   for (const text of [LARGE_HEAD, post(CHUNKED, '0\r\nx: 1\r\n\r\n'), LARGE_HEAD]) {
     await request(text).done
@@ -500,7 +500,7 @@ test('a connection of its own serves the next request, unless it had trailers', 
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0, 1])
 })
 
-test('beyond 128 connections, unusual requests share one among themselves', async () => {
+test('beyond 128 dedicated connections, unshareable requests go to one overflow connection', async () => {
   const { request, service, connectionOf } = await start(SILENT)
   await connectionOf(GET)
   for (let i = 0; i < 128; i++) request(LARGE_HEAD)
@@ -516,7 +516,7 @@ test('beyond 128 connections, unusual requests share one among themselves', asyn
 test.each([
   [100, 0],
   [6_000, 1],
-])('behind %d small pieces of a response, requests use connection %d', async (count, next) => {
+])('after a response of %d small chunks, the next request uses connection %d', async (count, next) => {
   vi.spyOn(performance, 'now').mockReturnValue(0)
   onTestFinished(() => void vi.restoreAllMocks())
   const { request, service } = await start(({ id }) => [
@@ -529,7 +529,7 @@ test.each([
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, next])
 })
 
-test('a connection whose window an unread body has used up gets no other body', async () => {
+test('no new body is sent on a connection whose window is exhausted by an unread body', async () => {
   const { connectionOf } = await start(SILENT)
   await connectionOf(post(GRPC + CHUNKED, `fffc\r\n${'a'.repeat(0xff_fc)}\r\n`))
   const connections = []
@@ -537,14 +537,14 @@ test('a connection whose window an unread body has used up gets no other body', 
   expect(connections).toEqual([1, 0, 0])
 })
 
-test('a gRPC call keeps the trailers that it announces', async () => {
+test("a gRPC call's announced request trailers are forwarded", async () => {
   const { request, service } = await start(SILENT)
   request(post(GRPC + CHUNKED + ANNOUNCED, '2\r\nab\r\n0\r\nx: 1\r\n\r\n'))
   const heads = () => service.frames.filter(({ type }) => type === FrameType.headers)
   await eventually(() => expect(heads().length).toBe(2))
 })
 
-test('own connections are dialled in turns, and not for a request that has ended', async () => {
+test('dials for dedicated connections are queued, and skipped if the request has ended', async () => {
   const turns: StartDial[] = []
   const add = vi.fn((_, startDial) => turns.push(startDial))
   const { request, service, connectionOf } = await start(SILENT, false, { add })
@@ -561,7 +561,7 @@ test('own connections are dialled in turns, and not for a request that has ended
   expect([service.requests[1]?.connection, over.mock.calls.length]).toEqual([1, 2])
 })
 
-test('a shared connection carries no trailers, and joins single bytes', async () => {
+test('a shared connection drops request trailers and coalesces single bytes', async () => {
   const { request, service } = await start(SILENT)
   request(post(GRPC + CHUNKED, `${'1\r\na\r\n'.repeat(5)}0\r\nx: 1\r\n\r\n`))
   const lengths = () =>
@@ -577,7 +577,7 @@ test('a shared connection carries no trailers, and joins single bytes', async ()
 test.each([
   ['may have been discarded', [], 1],
   ['were answered in gRPC', [['content-type', 'application/grpc']], 0],
-] as const)('the connection after 6 MiB of bodies that %s', async (_, fields, connection) => {
+] as const)('replaces the connection only after unread uploads: 6 MiB of bodies that %s', async (_, fields, connection) => {
   const { request, service } = await start(({ id }) => [
     frames.windowUpdate(0, 32_768),
     frames.head(id, [OK, ...fields], { end: true }),
@@ -592,7 +592,7 @@ test.each([
   [constants.NGHTTP2_PROTOCOL_ERROR, 100],
   [constants.NGHTTP2_ENHANCE_YOUR_CALM, 1],
 ])(
-  'a connection is replaced when the service has reset with code %i, %i times',
+  'a connection is replaced after the service resets streams with code %i, %i times',
   async (code, n) => {
     const { request, service } = await start(({ id }) => [frames.reset(id, code)])
     await Promise.all(Array.from({ length: n - 1 }, async () => request(GET).done))
@@ -602,7 +602,7 @@ test.each([
   },
 )
 
-test('a request that requires HTTP/1.1 leaves the gRPC calls of others on HTTP/2', async () => {
+test('HTTP_1_1_REQUIRED for one request does not move other gRPC calls off HTTP/2', async () => {
   const { request, service, connectionOf } = await start((sent) =>
     sent.id === 1 ? [frames.reset(sent.id, NGHTTP2_HTTP_1_1_REQUIRED)] : WHOLE(sent),
   )

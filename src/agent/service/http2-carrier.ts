@@ -22,46 +22,47 @@ import type { Demand } from './http2-pools.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 
 /**
- * How long a single byte waits for the next ones on a shared connection. nginx takes frames of one
- * byte for a flood, and ends the connection.
+ * How long a single body byte is held back on a shared connection, waiting for more. nginx treats
+ * one-byte frames as a flood and closes the connection.
  */
 const LONE_BYTE_MS = 100
 
 /**
- * A response trickles if so many small pieces come within a second. A window holds tens of
- * thousands of them, and other responses of the connection would queue behind them all.
+ * A response counts as trickling if it sends this many small chunks within a second. One window can
+ * hold tens of thousands of them, and other responses on the connection would queue behind them
+ * all.
  */
 const TRICKLE = { pieceBytes: 64, pieces: 2_000 } as const
 
 /**
- * One request on a stream of an HTTP/2 connection. Requests and responses are HTTP/1.1 in the
- * tunnel, so their heads and trailers are translated here (RFC 9113 §8.3).
+ * Sends one request on a stream of an HTTP/2 connection. The tunnel carries HTTP/1.1, so this class
+ * translates heads and trailers (RFC 9113 §8.3).
  *
- * Bytes of the response go to the tunnel as they arrive. The service gets credit for them when the
- * tunnel has sent them, so at most one window waits there.
+ * Response bytes are written to the tunnel as they arrive. The service gets flow-control credit for
+ * them once the tunnel has sent them, so at most one window is buffered.
  */
 export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
-  /** Of the request. */
+  /** The request method. */
   private readonly method: string
-  /** Whether the tunnel takes trailers after a response with a length. */
+  /** Whether the tunnel accepts trailers after a response with a Content-Length. */
   private readonly takesTrailers: boolean
   private readonly connection: PooledHttp2Connection
-  /** Whether the connection has the ordinary requests of other clients. */
+  /** Whether the connection is shared with other clients' requests. */
   private readonly isShared: boolean
   private readonly stream: Stream
   private lone: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
-  /** Bytes of the request that the service may discard: those of the first window. */
+  /** Request bytes that the service may discard unread, counted up to the initial window size. */
   private unreadBytes = 0
   private smallPieces: WindowCounter | undefined
-  /** Whether the request's body has yet to end. */
+  /** True until the request body has ended. */
   private isSending: boolean
   private informationalCount = 0
-  /** The bytes that the response must still have, if its length alone can show that it is whole. */
+  /** Response bytes still expected. Infinite unless the length alone proves completeness. */
   private missingBytes = Number.POSITIVE_INFINITY
-  /** Bytes of the response that wait in the tunnel. */
+  /** Response bytes buffered in the tunnel, for which the service has not been given credit. */
   private owedBytes = 0
-  /** Set when the response is whole. It ends when no bytes are owed. */
+  /** Set once the response is complete. The response ends when `uncreditedBytes` reaches 0. */
   private trailers: Fields | undefined
   private isOver = false
   readonly isEstablished = true
@@ -99,8 +100,8 @@ export class Http2Carrier implements ServiceCarrier {
     if (!this.isSending) return
     this.isSending = false
     this.sendLoneByte()
-    // nginx ends the connection for trailers, and haproxy for those after its response. A proxy
-    // may drop them (RFC 9110 §6.5.1), and gRPC has none in requests.
+    // nginx closes the connection on request trailers, and haproxy does if they arrive after its
+    // response. A proxy may drop trailers (RFC 9110 §6.5.1), and gRPC requests have none.
     const sent = this.isShared ? [] : withoutHopByHop(trailers)
     if (sent.length > 0) this.connection.retire()
     this.stream.end(sent)
@@ -217,7 +218,7 @@ export class Http2Carrier implements ServiceCarrier {
     const isRefused =
       isReset && requiresHttp1(cause) && !hasResponse && this.informationalCount === 0
     const ending: Cause = isRefused ? { ...cause, isUnprocessed: true } : cause
-    // The service may have closed a connection that was idle before the request arrived.
+    // The service may have closed the connection as idle just before the request arrived.
     const mayBeUnread = hasLeft && !hasResponse && connection.hasServed && handler.isReplayable
     const isUnprocessed = ending.isUnprocessed === true
     if ((isUnprocessed || mayBeUnread) && handler.resend(isUnprocessed)) return

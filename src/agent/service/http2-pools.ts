@@ -17,49 +17,49 @@ export interface Http2PoolsOptions extends Omit<
   Http2PoolOptions,
   'budget' | 'streamsMax' | 'requiresHttp1'
 > {
-  /** Set if requests that do not need HTTP/2 prefer HTTP/1.1. */
+  /** If set, requests that do not need HTTP/2 use HTTP/1.1 when the service supports it. */
   readonly offer?: Pick<Http1Offer, 'isOffered' | 'ask'> | undefined
-  /** For a TLS service: requests that need a new connection of their own wait here. */
+  /** TLS services only: queues the handshakes of new dedicated connections. */
   readonly handshakes?: Pick<HandshakeQueue, 'add'> | undefined
 }
 
-/** What a request needs of a connection. */
+/** A request's requirements for a connection. */
 export interface Demand {
   readonly request: ServiceRequest
   readonly needsHttp2: boolean
-  /** Whether it cannot hurt other requests of its connection. */
+  /** True if the request cannot harm other requests on the same connection. */
   readonly isOrdinary: boolean
-  /** False once the request has ended. */
+  /** Returns false once the request has ended. */
   readonly isWanted: () => boolean
 }
 
-/** A service closes idle connections, and a long body cannot be sent again. */
+/** Kept short: a service may close an idle connection, and a large body cannot be retried. */
 const OWN_IDLE_TIMEOUT_MS = 2_000
 
 /**
- * The longest body of an ordinary request: half of the smallest window of a connection. Servers
- * return credit when half is used at the latest, so a sound connection has room for it.
+ * Maximum body size of a shareable request: half of the smallest connection window. Servers return
+ * credit once half the window is used, at the latest, so a healthy connection always has room.
  */
 const ORDINARY_BODY_BYTES_MAX = 32 * 1024
 
 /**
- * The largest ordinary head, counted as in RFC 9113 §6.5.2. With their defaults, nginx ends the
- * connection for a field of more than 8 KiB, and haproxy for a head of 20 kB or of 250 fields.
+ * Limits on a shareable request's head, measured as in RFC 9113 §6.5.2. By default, nginx closes
+ * the connection on a header over 8 KiB, and haproxy on a head of 20 kB or 250 headers.
  */
 const ORDINARY_HEAD = { bytesMax: 8 * 1024, fieldBytesMax: 4 * 1024, fieldsMax: 64 } as const
 const FIELD_OVERHEAD_BYTES = 32
 
-/** How long a service that wants HTTP/1.1 is not offered HTTP/2 again. */
+/** How long to avoid HTTP/2 after a service has asked for HTTP/1.1. */
 const HTTP1_MEMORY_MS = 10 * 60_000
 
 /**
- * The HTTP/2 connections to a service, arranged so that one client cannot hurt the others. A server
- * ends a whole connection for a head that is too large, or for trailers, and a body that it does
- * not read uses up the window of the connection. Such requests stay away from the ordinary ones:
+ * The HTTP/2 connection pools for a service, which isolate clients from each other. A server closes
+ * the whole connection on an oversized head or on trailers, and an unread body exhausts the
+ * connection's window. Requests that might cause this are kept apart from shareable ones:
  *
- *     needs no HTTP/2, and the service offers HTTP/1.1 ──▶ the pool of HTTP/1.1 connections
- *     ordinary ──▶ shared: many requests on a connection
- *     unusual ───▶ own: one request at a time ── share used ──▶ overflow: many unusual requests
+ *     HTTP/2 not needed, and the service supports HTTP/1.1 ──▶ the HTTP/1.1 pool
+ *     shareable ────▶ shared: many requests per connection
+ *     unshareable ──▶ dedicated: one request at a time ── quota used ──▶ overflow: many at a time
  */
 export class Http2Pools {
   private readonly offer: Http2PoolsOptions['offer']
@@ -68,11 +68,11 @@ export class Http2Pools {
   private readonly own: Http2Pool
   private readonly ownUses = new OwnConnections()
   private readonly overflow: Http2Pool
-  /** Requests that wait for their turn to dial. They count towards OWN_CONNECTIONS_MAX. */
+  /** Requests queued for a dial. They count towards DEDICATED_CONNECTIONS_MAX. */
   private queuedCount = 0
-  /** The service has chosen HTTP/1.1 in a handshake that named both versions. */
+  /** Set when the service picks HTTP/1.1 in an ALPN negotiation that offered both versions. */
   private lacksHttp2UntilMs = 0
-  /** The service has refused a request with HTTP_1_1_REQUIRED. */
+  /** Set when the service rejects a request with HTTP_1_1_REQUIRED. */
   private requiresHttp1UntilMs = 0
 
   constructor({ offer, handshakes, ...options }: Http2PoolsOptions) {
@@ -95,15 +95,15 @@ export class Http2Pools {
     this.overflow = new Http2Pool(common)
   }
 
-  /** Whether it is known already that the request goes over HTTP/1.1. */
+  /** Returns true if the request is already known to go over HTTP/1.1. */
   prefersHttp1({ fields }: ServiceRequest, isHttp2Needed: boolean): boolean {
     if (!isHttp2Needed && this.offer?.isOffered === true) return true
     const nowMs = performance.now()
-    // Any client may find a path that requires HTTP/1.1. The calls of the others must go on.
+    // Any client can hit a path that requires HTTP/1.1. That must not break others' gRPC calls.
     return nowMs < this.lacksHttp2UntilMs || (nowMs < this.requiresHttp1UntilMs && !isGrpc(fields))
   }
 
-  /** `obtained` may be called before this returns. */
+  /** Gets a connection for the request. `callback` may be called synchronously. */
   obtain(demand: Demand, obtained: Http2Obtained): void {
     if (demand.needsHttp2 || this.offer === undefined) return this.obtainHttp2(demand, obtained)
     this.offer.ask((answer) => {
@@ -112,12 +112,12 @@ export class Http2Pools {
     })
   }
 
-  /** Closes all connections at once. Requests that wait for one are forgotten. */
+  /** Closes all connections immediately. Requests waiting for one are dropped. */
   close(): void {
     for (const pool of [this.shared, this.own, this.overflow]) pool.close()
   }
 
-  /** Whether the request would get a connection of its own now. */
+  /** Returns true if the request could get a dedicated connection now. */
   hasOwnFor(request: ServiceRequest): boolean {
     if (!this.ownUses.permits(senderOf(request))) return false
     return this.own.size + this.queuedCount < OWN_CONNECTIONS_MAX.all || this.hasIdleOwnFor(request)
@@ -153,9 +153,10 @@ export class Http2Pools {
 }
 
 /**
- * Whether HTTP/1.1 may not do: gRPC, a client that wants trailers, or an HTTP/2 client that streams
- * its body and may wait for the response meanwhile. `isVersionTold`: the node marks the requests of
- * HTTP/2 clients, so that others are known to be of HTTP/1.1.
+ * Returns true if HTTP/1.1 may be insufficient: for gRPC, a client that asks for trailers, or an
+ * HTTP/2 client that streams its body and may expect the response meanwhile. `isClientVersionKnown`
+ * means that the node marks requests from HTTP/2 clients, so unmarked requests are known to be
+ * HTTP/1.1.
  */
 export function needsHttp2(request: ServiceRequest, isVersionTold: boolean): boolean {
   const { fields, framing, takesTrailers } = request
@@ -164,9 +165,9 @@ export function needsHttp2(request: ServiceRequest, isVersionTold: boolean): boo
 }
 
 /**
- * Whether a request can share a connection. A short body must have arrived whole and without
- * trailers, so that it leaves at once and can be sent again. Calls of gRPC stream theirs, and have
- * to share all the same unless they announce trailers: there may be thousands.
+ * Decides whether a request can share a connection. A small body must have arrived completely and
+ * without trailers, so that it can be sent at once and retried. gRPC calls stream their bodies, but
+ * there may be thousands of them, so they share unless they announce trailers.
  */
 export function sharingOf(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
   if (!hasOrdinaryHead(request)) return 'never'
@@ -190,7 +191,7 @@ function hasOrdinaryHead({ head, target, fields }: ServiceRequest): boolean {
   return bytes <= bytesMax
 }
 
-/** The part of a body that must be able to leave at once. */
+/** Returns how much flow-control window the body needs up front. */
 function creditBytes({ framing }: ServiceRequest): number {
   if (framing.kind === 'none') return 0
   return Math.min(framing.kind === 'length' ? framing.bytes : Infinity, ORDINARY_BODY_BYTES_MAX)

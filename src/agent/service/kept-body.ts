@@ -1,15 +1,15 @@
-/** As much as a node keeps of a body. */
+/** The same limit as a node's retry buffer. */
 const BYTES_MAX = 64 * 1024
 
 const NOTHING = Buffer.alloc(0)
 
-/** A copy of a request's body while it is short, so that the request can be sent again. */
+/** Buffers a small request body so that the request can be retried. */
 export class KeptBody {
-  /** Undefined once the body was too long, or is not needed any more. */
+  /** Undefined once the body has exceeded the limit or is no longer needed. */
   private buffer: Buffer | undefined = NOTHING
   private length = 0
 
-  /** All of the body so far; undefined if a part is gone. */
+  /** The body received so far, or undefined if it was dropped. */
   get bytes(): Uint8Array | undefined {
     return this.buffer?.subarray(0, this.length)
   }

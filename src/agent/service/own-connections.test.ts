@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { OWN_CONNECTIONS_MAX, OwnConnections } from './own-connections.ts'
 
-test('OwnConnections: leaves some to other clients of a proxy, and to other addresses', () => {
+test("DedicatedConnectionQuota: reserves connections for a proxy's other clients and for other IPs", () => {
   const own = new OwnConnections()
   let isWanted = true
   const takeAll = (address, behind) => {

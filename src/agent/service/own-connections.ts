@@ -1,14 +1,14 @@
 /**
- * The most connections that carry one request at a time: in all, for the requests from one address,
- * and for one client behind it. The address may be a proxy, and may invent its clients.
+ * Limits on dedicated connections, which carry one request at a time: in total, per source IP, and
+ * per client behind that IP. The source may be a proxy, and can spoof its clients' addresses.
  */
 export const OWN_CONNECTIONS_MAX = { all: 256, address: 192, client: 128 } as const
 
-/** The sender of a request, by the last two addresses of X-Forwarded-For. */
+/** A request's sender, identified by the last two addresses in X-Forwarded-For. */
 export interface Sender {
-  /** The one that the node saw. */
+  /** The source IP that the node saw. */
   readonly address: string
-  /** The one that this names; '' if there is none. */
+  /** The client IP that the source reported, or '' if there is none. */
   readonly behind: string
 }
 
@@ -16,11 +16,11 @@ interface Use extends Sender {
   readonly isWanted: () => boolean
 }
 
-/** Keeps one sender from taking all connections of their own, which others need for uploads. */
+/** Stops one sender from taking all dedicated connections, which others need for uploads. */
 export class OwnConnections {
   private uses: Use[] = []
 
-  /** Whether the sender may have one more. */
+  /** Returns true if the sender may have another dedicated connection. */
   permits({ address, behind }: Sender): boolean {
     if (this.uses.length < OWN_CONNECTIONS_MAX.client) return true
     this.uses = this.uses.filter(({ isWanted }) => isWanted())
@@ -31,7 +31,7 @@ export class OwnConnections {
     )
   }
 
-  /** Counts a request for as long as `isWanted`. */
+  /** Counts a request against the quota for as long as `isActive` returns true. */
   add(sender: Sender, isWanted: () => boolean): void {
     this.uses.push({ ...sender, isWanted })
   }

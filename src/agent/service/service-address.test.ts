@@ -15,7 +15,7 @@ test.each([
   ['http://a/base/path/', { host: 'a', port: 80, tls: false, h2c: false, basePath: '/base/path' }],
   ['h2c://a:50051', { host: 'a', port: 50_051, tls: false, h2c: true, basePath: '' }],
   ['h2c://[::1]', { host: '::1', port: 80, tls: false, h2c: true, basePath: '' }],
-])('parseServiceAddress: reads %s', (addr, expected) => {
+])('parseServiceAddress: parses %s', (addr, expected) => {
   expect(parseServiceAddress(addr)).toEqual(expected)
 })
 

@@ -2,27 +2,27 @@ import { unixPathOf } from '../../net/socket/socket-dialer.ts'
 import { parseHostPort, parsePort } from '../../std/host-port.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
-/** The forms of a service's address, for help and error messages. */
+/** Accepted service address formats, for help and error messages. */
 export const SERVICE_ADDRESS_FORMS =
   'a port (3000), host:port, unix:/path, or an http, https or h2c URL'
 
-/** The forms of the address of a service that does not speak HTTP. */
+/** Accepted address formats for a non-HTTP service. */
 export const TCP_SERVICE_ADDRESS_FORMS = 'a port (6379), host:port or unix:/path'
 
-/** The address of a service and how to reach it. */
+/** A service's address and the protocol used to reach it. */
 export interface ServiceAddress extends HostPort {
-  /** Of a Unix socket, which is dialled in place of host and port. */
+  /** Unix socket path. If set, it is dialled instead of the host and port. */
   readonly path?: string
   readonly tls: boolean
-  /** Whether the service speaks HTTP/2 without TLS (RFC 9113 §3.3). */
+  /** Whether the service uses HTTP/2 without TLS (RFC 9113 §3.3). */
   readonly h2c: boolean
-  /** The path of the service's URL, which precedes every request's path; no slash at its end. */
+  /** The path of the service URL, without a trailing slash. Prepended to every request path. */
   readonly basePath: string
 }
 
 const PLAIN = { tls: false, h2c: false, basePath: '' }
 
-/** Reads one of the SERVICE_ADDRESS_FORMS; undefined when `addr` is none of them. */
+/** Parses an address in one of the SERVICE_ADDRESS_FORMS. Returns undefined if it is invalid. */
 export function parseServiceAddress(addr: string): ServiceAddress | undefined {
   const path = unixPathOf(addr)
   if (path !== undefined) return { ...PLAIN, host: 'localhost', port: 80, path }
@@ -37,7 +37,7 @@ export function parseServiceAddress(addr: string): ServiceAddress | undefined {
     : undefined
 }
 
-/** Whether `addr` is one of the TCP_SERVICE_ADDRESS_FORMS. */
+/** Returns true if `addr` is in one of the TCP_SERVICE_ADDRESS_FORMS. */
 export function isTcpServiceAddress(addr: string): boolean {
   return (unixPathOf(addr) ?? parsePort(addr) ?? parseHostPort(addr)) !== undefined
 }

@@ -3,41 +3,41 @@ import type { Fields } from '../../http/fields.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import type { ServiceResponse } from './service-response.ts'
 
-/** Takes one request to the service, and its response back, in one version of HTTP. */
+/** Sends one request to the service and relays the response, using a specific HTTP version. */
 export interface ServiceCarrier {
-  /** Whether the service has to take bytes before more should come; `drained` follows. */
+  /** Backpressure: true if the caller should stop sending until `drained` is called. */
   readonly needsDrain: boolean
-  /** Whether the service has sent anything on the connection, so that it accepted the handshake. */
+  /** True once the service has sent anything on the connection, proving the handshake succeeded. */
   readonly isEstablished: boolean
-  /** The next bytes of the request's body. */
+  /** Sends the next chunk of the request body. */
   data(bytes: Uint8Array): void
-  /** The request's body is complete. */
+  /** Ends the request body. */
   end(trailers: Fields): void
-  /** The tunnel has sent what it had of the response. */
+  /** Resumes reading the response. Called when the tunnel has drained. */
   resume(): void
-  /** The response is complete: the connection may serve other requests, if that is safe. */
+  /** Called when the response is complete. Releases the connection for reuse, if that is safe. */
   release(isRequestComplete: boolean): void
-  /** Ends the request at the service at once; `resetCode` is that of an HTTP/2 client's reset. */
+  /** Aborts the request immediately. `resetCode` is the code from an HTTP/2 client's reset. */
   cancel(resetCode?: number): void
 }
 
-/** The exchange that a carrier works for. */
+/** The callbacks through which a carrier reports to its exchange. */
 export interface ServiceCarrierHandler {
   /** Receives the response. */
   readonly response: ServiceResponse
-  /** Whether the request may reach the service twice: it is idempotent, and has no body. */
+  /** True if the request is safe to send twice: it is idempotent and has no body. */
   readonly isReplayable: boolean
-  /** The service has taken everything that it was sent. */
+  /** Called when everything written to the service has been flushed. */
   drained(): void
-  /** The service switched to the protocol that the client asked for. `rest` is its first bytes. */
+  /** Called when the service accepts a protocol upgrade. `rest` holds its first bytes. */
   upgraded(service: Socket, rest: Uint8Array): void
-  /** The response is invalid. */
+  /** Called when the response is invalid. */
   refusedResponse(violation: HttpViolation): void
   /**
-   * Sends the request again, unless that was done before or a part of its body is gone.
-   * `isUnprocessed`: the service has certainly not processed it.
+   * Retries the request. Returns false if it was already retried or its body is no longer buffered.
+   * `isUnprocessed` means that the service has definitely not processed it.
    */
   resend(isUnprocessed: boolean): boolean
-  /** No response will come, or no more of it. `resetCode` is for the client (`passedCode`). */
+  /** Called when the response is missing or truncated. `resetCode` is passed on to the client. */
   lost(error: Error | undefined, resetCode?: number): void
 }

@@ -39,7 +39,7 @@ class FakeSocket {
   needsDrain = false
   reused: boolean
   receivedBytes = 0
-  /** The client connections of its logins; undefined for an unknown one. */
+  /** The client connection IDs that the socket was bound to. Undefined for an unknown client. */
   readonly boundTo: (string | undefined)[] = []
   isPaused = false
   isDestroyed = false
@@ -79,10 +79,10 @@ class FakePool {
   readonly released: FakeSocket[] = []
   readonly unbound: string[] = []
   readonly bound = new Map<string, FakeSocket>()
-  /** Of the socket that was taken last. */
+  /** The handler of the most recently acquired socket. */
   user: PooledSocketHandler | undefined
 
-  /** A kept socket. */
+  /** Returns a pooled socket. */
   obtain(user: PooledSocketHandler): PooledSocket {
     return this.opened(user, true)
   }
@@ -185,7 +185,7 @@ test.each([
   ['a malformed head', 'GET\r\n\r\n'],
   ['two lengths', 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n'],
   ['a head that is too large', `GET / HTTP/1.1\r\nX: ${'x'.repeat(5_000)}`],
-])('reading → over: %s is a 400, and no connection is opened', (_, head) => {
+])('reading → over: %s gets a 400, and no connection is opened', (_, head) => {
   const { receive, pool, stream, exchange, closed } = start()
   receive(head)
   expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 400 /), 'end'])
@@ -194,7 +194,7 @@ test.each([
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('reading → over: the notice that a client connection has ended unbinds its socket', () => {
+test('reading → over: a notice that a client connection closed unbinds its socket', () => {
   const { receive, pool, stream, exchange, closed } = start()
   const id = '0123456789abcdef0123456789abcdef'
   const over = `x-piko-connection-id: ${id}\r\nx-piko-connection-over: true`
@@ -204,7 +204,7 @@ test('reading → over: the notice that a client connection has ended unbinds it
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: the response goes out, and the socket may serve another request', () => {
+test('forwarding → over: the response is forwarded, and the socket is released for reuse', () => {
   const { receive, respond, pool, stream, exchange, socket, closed } = start()
   receive(POST)
   receive('body')
@@ -224,7 +224,7 @@ test('forwarding → over: the response goes out, and the socket may serve anoth
 test.each([
   ['the request is incomplete', POST, OK],
   ['the service closes it', GET, OK.replace('\r\n', '\r\nConnection: close\r\n')],
-])('forwarding → over: the socket serves no other request when %s', (_, request, response) => {
+])('forwarding → over: the socket is not reused when %s', (_, request, response) => {
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(request)
   respond(response)
@@ -233,7 +233,7 @@ test.each([
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: bytes behind the response destroy the socket and reach no client', () => {
+test('forwarding → over: extra bytes after the response destroy the socket and reach no client', () => {
   const { receive, respond, socket, stream } = start()
   receive(GET)
   respond(`${OK}HTTP/1.1 200 OK\r\n`)
@@ -241,7 +241,7 @@ test('forwarding → over: bytes behind the response destroy the socket and reac
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('forwarding → forwarding: a kept socket that was closed is replaced by a new one', () => {
+test('forwarding → forwarding: retries on a new socket if the pooled one was closed', () => {
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(GET)
   pool.user?.ended()
@@ -256,14 +256,14 @@ test('forwarding → forwarding: a kept socket that was closed is replaced by a 
 test.each([
   ['is not idempotent', POST],
   ['has a body', 'PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody'],
-])('forwarding → over: a request that %s is not sent again', (_, request) => {
+])('forwarding → over: a request that %s is not retried', (_, request) => {
   const { receive, pool, stream } = start()
   receive(request)
   pool.user?.lost(new Error('read ECONNRESET'))
   expect([pool.sockets.length, stream.calls]).toEqual([1, [UNREACHABLE, 'end']])
 })
 
-test('forwarding → over: a request whose response has begun is not sent again', () => {
+test('forwarding → over: a request is not retried once its response has started', () => {
   const { receive, respond, pool, stream } = start()
   receive(GET)
   respond('HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart')
@@ -272,7 +272,7 @@ test('forwarding → over: a request whose response has begun is not sent again'
   expect([pool.sockets.length, stream.calls.at(-1)]).toEqual([1, 'reset'])
 })
 
-test('forwarding → over: a service that cannot be dialled declines the stream', () => {
+test('forwarding → over: the stream is declined if the service cannot be dialled', () => {
   const { receive, exchange, stream, socket, closed, pool } = start()
   receive(POST)
   pool.user?.lost(dialFailure())
@@ -282,7 +282,7 @@ test('forwarding → over: a service that cannot be dialled declines the stream'
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: a response that is not HTTP is a 502, and is reported', () => {
+test('forwarding → over: a non-HTTP response becomes a 502 and is reported', () => {
   const { receive, respond, failed, stream, socket } = start()
   receive(GET)
   respond('SSH-2.0-OpenSSH_9.6\r\n\r\n')
@@ -291,7 +291,7 @@ test('forwarding → over: a response that is not HTTP is a 502, and is reported
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('forwarding → over: no response in time is a 504, counted from the end of the body', () => {
+test('forwarding → over: a response timeout, measured from the end of the body, yields a 504', () => {
   const { receive, exchange, stream, closed } = start()
   expect(exchange.dueMs).toBe(Number.POSITIVE_INFINITY)
   receive(POST)
@@ -304,7 +304,7 @@ test('forwarding → over: no response in time is a 504, counted from the end of
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding: the time does not run while the client owes a part of the body', () => {
+test("forwarding: the timeout is paused while waiting for the rest of the client's body", () => {
   const { receive, exchange, stream } = start()
   receive('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n')
   vi.advanceTimersByTime(10_000)
@@ -314,7 +314,7 @@ test('forwarding: the time does not run while the client owes a part of the body
   expect(exchange.dueMs - performance.now()).toBe(10_000)
 })
 
-test('forwarding: a service has more time when it takes bytes, and is late when it stops', () => {
+test('forwarding: the timeout restarts while the service accepts bytes, and fires when it stops', () => {
   const { receive, exchange, stream, socket, pool } = start()
   receive(POST)
   vi.advanceTimersByTime(9_000)
@@ -328,7 +328,7 @@ test('forwarding: a service has more time when it takes bytes, and is late when 
 test.each([
   ['', true],
   ['HTTP/1.1 100 Continue\r\n\r\n', false],
-])('forwarding: behind Expect and the response %j the service is late: %s', (response, isLate) => {
+])('forwarding: with Expect and the interim response %j, the timeout fires: %s', (response, isLate) => {
   const { receive, respond, exchange, failed } = start()
   receive(POST.replace('Host', 'Expect: 100-continue\r\nHost'))
   respond(response)
@@ -336,13 +336,13 @@ test.each([
   expect(failed).toHaveBeenCalledTimes(Number(isLate))
 })
 
-test('forwarding: a grpc-timeout extends the default', () => {
+test('forwarding: a grpc-timeout header extends the default timeout', () => {
   const { receive, exchange } = start({ timeoutMs: 120_000 })
   receive(GET.replace('Host', 'grpc-timeout: 5M\r\nHost'))
   expect(exchange.dueMs - performance.now()).toBe(300_000)
 })
 
-test('forwarding: a response that has begun in time has no deadline', () => {
+test('forwarding: the timeout no longer applies once the response has started', () => {
   const { receive, respond, exchange, stream, closed } = start()
   receive(GET)
   respond('HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhi')
@@ -351,7 +351,7 @@ test('forwarding: a response that has begun in time has no deadline', () => {
   expect(closed).not.toHaveBeenCalled()
 })
 
-test('forwarding: credit returns when the socket has written the bytes', () => {
+test('forwarding: flow-control credit is returned once the socket has written the bytes', () => {
   const { receive, stream, socket, pool } = start()
   receive(POST)
   socket().needsDrain = true
@@ -371,13 +371,13 @@ test('forwarding: a full tunnel pauses the socket until it drains', () => {
   expect(socket().isPaused).toBe(false)
 })
 
-test('forwarding: a login without a known client connection gets a new socket', () => {
+test('forwarding: connection-bound auth without a client connection ID gets a new socket', () => {
   const { receive, socket } = start()
   receive(GET.replace('\r\n\r\n', '\r\nAuthorization: Negotiate abc\r\n\r\n'))
   expect(socket()).toMatchObject({ reused: false, boundTo: [undefined] })
 })
 
-test('forwarding: a login of a known client connection binds the socket to it', () => {
+test('forwarding: connection-bound auth binds the socket to the client connection', () => {
   const { receive, pool } = start()
   const id = '0123456789abcdef0123456789abcdef'
   const socket = new FakeSocket(true)
@@ -389,7 +389,7 @@ test('forwarding: a login of a known client connection binds the socket to it', 
   expect(socket.written).not.toContain(id)
 })
 
-test('forwarding → spliced: a 101 joins the stream and the socket; early bytes follow it', () => {
+test('forwarding → spliced: a 101 splices the stream to the socket, then early data is sent', () => {
   const { receive, respond, exchange, stream, socket, closed } = start()
   receive(`${UPGRADE}early`)
   expect(socket().written).not.toContain('early')
@@ -402,7 +402,7 @@ test('forwarding → spliced: a 101 joins the stream and the socket; early bytes
   expect([socket().isDestroyed, closed.mock.calls.length]).toEqual([false, 0])
 })
 
-test('forwarding → over: a service that does not switch never sees the early bytes', () => {
+test('forwarding → over: a service that declines the upgrade never sees the early data', () => {
   const { receive, respond, stream, socket, pool } = start()
   receive(`${UPGRADE}GET /smuggled HTTP/1.1\r\n\r\n`)
   respond(OK)
@@ -411,7 +411,7 @@ test('forwarding → over: a service that does not switch never sees the early b
   expect(pool.released).toEqual([socket()])
 })
 
-test('spliced → over: the exchange ends with its socket', async () => {
+test('spliced → over: the exchange ends when its socket closes', async () => {
   const { receive, respond, socket, closed } = start()
   receive(UPGRADE)
   respond(SWITCHING)
@@ -449,7 +449,7 @@ const CASES = STATE_NAMES.flatMap((state) =>
 )
 
 test.each(CASES)(
-  '%s → over: on %s the exchange is over, once, and later events change nothing',
+  '%s → over: %s ends the exchange exactly once, and later events are ignored',
   (state, event) => {
     const started = start()
     const { exchange, stream, closed, socket, pool } = started
@@ -493,7 +493,7 @@ function writtenTo({ calls }: FakeStream): string {
   return calls.filter((call) => call !== 'end').join('')
 }
 
-test('ServiceExchange: the spans of a recorded request follow its response', () => {
+test("ServiceExchange: a traced request's spans are sent after its response", () => {
   const { receive, respond, socket, stream } = start()
   receive(TRACED)
   expect(socket().written).toMatch(new RegExp(`traceparent: 00-${'a'.repeat(32)}-[0-9a-f]{16}-01`))
@@ -502,7 +502,7 @@ test('ServiceExchange: the spans of a recorded request follow its response', () 
   expect(writtenTo(stream)).toMatch(/\r\n\r\nhib{16}[0-9a-f]{32} \d+ 200 1 a \n$/)
 })
 
-test('ServiceExchange: a body that only the connection ends is framed before spans follow', () => {
+test('ServiceExchange: a close-delimited body is sent chunked so that spans can follow it', () => {
   const { receive, respond, pool, stream } = start()
   receive(TRACED)
   respond('HTTP/1.0 200 OK\r\n\r\nhi')
@@ -511,7 +511,7 @@ test('ServiceExchange: a body that only the connection ends is framed before spa
   expect(writtenTo(stream)).toMatch(/\r\n0\r\n\r\nb{16}[0-9a-f]{32} \d+ 200 1 a \n$/)
 })
 
-test('ServiceExchange: a response of the agent itself is followed by spans too', () => {
+test('ServiceExchange: spans also follow a response generated by the agent', () => {
   const { receive, exchange, stream } = start()
   receive(TRACED)
   exchange.expired()

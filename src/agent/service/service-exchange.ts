@@ -31,53 +31,55 @@ import { type ReadOptions, readServiceRequest, type ServiceRequest } from './ser
 import { ServiceResponse } from './service-response.ts'
 
 /**
- * The largest head of a request or response. Servers of the Go Piko accept 1 MiB from clients
- * and add their own fields.
+ * Maximum size of a request or response head. Go Piko servers accept 1 MiB from clients and then
+ * add their own headers.
  */
 export const HEAD_BYTES_MAX = (1024 + 16) * 1024
 
 export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions {
-  /** The HTTP/1.1 connections to the service. */
+  /** The service's HTTP/1.1 connection pool. */
   readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasBound'>
-  /** Its HTTP/2 connections, if it may speak HTTP/2. */
+  /** The service's HTTP/2 connection pools, if it may support HTTP/2. */
   readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasOwnFor' | 'obtain'> | undefined
-  /** Whether clients can end each direction of an upgraded connection separately. */
+  /** Whether clients can half-close an upgraded connection. */
   readonly halfCloses: boolean
-  /** How long the service may neither take bytes of the request nor respond; 0: without end. */
+  /**
+   * How long the service may go without accepting request bytes or responding. 0 means no limit.
+   */
   readonly timeoutMs: number
   readonly reasons: FailureReasons
-  /** While it fails, requests are declined. */
+  /** The service's health check. Requests are declined while it is failing. */
   readonly check?: Pick<HealthCheck, 'failure'> | undefined
-  /** The service could not be reached, or gave no whole response. */
+  /** Called when the service is unreachable or does not send a complete response. */
   readonly failed: (failure: ServiceFailure) => void
-  /** The dialer of the pool does not allow the service, which is no failure. */
+  /** Called when the pool's dialer denies the target. This does not count as a service failure. */
   readonly forbidden?: (reason: string) => void
-  /** Gets upgraded connections, until they close. */
+  /** Tracks upgraded connections until they close. */
   readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
-  /** Copies the body of the request while it passes. */
+  /** Receives a copy of the request body as it streams through. */
   readonly bodyCopy?: { push(bytes: Uint8Array): void } | undefined
   /** Called once, when both sides of the exchange are done. */
   readonly closed: (exchange: ServiceExchange) => void
 }
 
-/** The request goes to the service and the response to the stream, possibly at the same time. */
+/** The state in which the request and the response are being forwarded, possibly concurrently. */
 interface Forwarding {
   readonly kind: 'forwarding'
   readonly request: ServiceRequest
   readonly body: BodyDecoder
-  /** Undefined until an HTTP/2 connection is found. */
+  /** Undefined while waiting for an HTTP/2 connection. */
   carrier: ServiceCarrier | undefined
   /**
-   * Bytes that wait for the carrier, or after the head of an upgrade for the 101; at most one
+   * Bytes waiting for a carrier or, in an upgrade request, for the 101 response. At most one
    * window.
    */
   held: Uint8Array[]
-  /** Set when the request's body is complete. */
+  /** Set once the request body is complete. */
   trailers: Fields | undefined
-  /** Set while an HTTP/2 service has the request for the first time. */
+  /** The body, buffered for a retry. Set only during the first attempt over HTTP/2. */
   kept: KeptBody | undefined
   isResent: boolean
-  /** Whether the service may have processed the request before it was sent again. */
+  /** Whether the service may have processed the first attempt of a retried request. */
   mayBeProcessed: boolean
 }
 
@@ -97,15 +99,16 @@ const SUCCESSORS = {
 const OVER: State = { kind: 'over' }
 
 /**
- * One request of a tunnel stream, on its way to the service and back:
+ * Proxies the request on one tunnel stream to the service, and the response back:
  *
  *     stream ──▶ HeadReader ─▶ BodyDecoder ─▶ carrier ──▶ service
  *     stream ◀── ServiceResponse ◀────────────┘  HTTP/1.1 or HTTP/2
  *
- * A stream carries one request. Credit returns to the tunnel when the service took the bytes, and
- * the carrier pauses when the tunnel is full. Its states:
+ * Each stream carries one request. Backpressure works both ways: the tunnel gets flow-control
+ * credit once the service has accepted the bytes, and the carrier pauses while the tunnel is full.
+ * States:
  *
- *                       ┌───┐ the service has not read the request: sent again, once
+ *                       ┌───┐ the service did not read the request: retried once
  *                       ▼   │
  *     reading ──head─▶ forwarding ──101─▶ spliced
  *        │                  │                │
@@ -118,11 +121,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   private readonly options: ServiceExchangeOptions
   private state: State
   private head: RequestHead | undefined
-  /** Bytes received from the stream whose credit has not been returned. */
+  /** Bytes received from the stream for which no flow-control credit has been returned yet. */
   private owedBytes = 0
-  /** Why the agent itself responded instead of the service. */
+  /** Why the agent responded in place of the service. */
   reason: string | undefined
-  /** Whether the stream carried the notice that a client connection has ended, not a request. */
+  /** True if the stream carried a notice that a client connection closed, instead of a request. */
   isNotice = false
   requestBytes = 0
   private timeoutMs = 0
@@ -137,19 +140,19 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     stream.attach(this)
   }
 
-  /** For the access log: the request's head, once it has come. */
+  /** The request head, once it has arrived. Used by the access log. */
   get request(): RequestHead | undefined {
     return this.head
   }
 
-  /** Ends the exchange at once, in every state. */
+  /** Aborts the exchange immediately, whatever its state. */
   abort(reason?: string, resetCode?: number): void {
     this.stream.reset(reason, resetCode)
     if (this.state.kind === 'spliced') this.state.splice.reset()
     this.finish()
   }
 
-  // Events of the tunnel's stream, until a splice handles them.
+  // Tunnel stream events. After an upgrade, the splice handles them instead.
 
   data(bytes: Uint8Array): void {
     const { state } = this
@@ -161,8 +164,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   /**
-   * The node's FIN. It normally follows the response; before it, it means that the client left. The
-   * Go Piko's server signals this with a FIN, this project's with a reset.
+   * Handles the node's FIN, which normally follows the response. An earlier FIN means that the
+   * client disconnected: the Go Piko's server signals that with a FIN, whereas this project's sends
+   * a reset.
    */
   end(): void {
     if (this.state.kind !== 'over') this.abort()
@@ -232,7 +236,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     const { request } = state
     const { http2, pool } = this.options
     if (http2 === undefined || needsHttp1(request, pool)) return this.useHttp1(state)
-    // Nodes that read reset codes also mark the requests of HTTP/2 clients.
+    // Nodes that support reset codes also mark requests from HTTP/2 clients.
     const isNeeded = needsHttp2(request, this.stream.peerReadsResetCodes === true)
     if (http2.prefersHttp1(request, isNeeded)) return this.useHttp1(state)
     const obtain = (isOrdinary: boolean): void => {
@@ -249,8 +253,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     const sharing = sharingOf(request)
     if (sharing !== 'if-whole') obtain(sharing === 'always')
     else if (hasWholeBody(state)) obtain(true)
-    // The body is usually in the next frame of the same read. One that is merely late must not join
-    // the unusual requests when these have taken all connections of their own.
+    // The body usually follows in the next frame of the same read. If no dedicated connection is
+    // available, treat a request whose body is merely late as shareable, to keep it out of the
+    // overflow pool.
     else setImmediate(() => obtain(hasWholeBody(state) || !http2.hasOwnFor(request)))
   }
 
@@ -281,8 +286,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   /**
-   * Forwards the request's body. Bytes of the protocol that the client asked to switch to wait for
-   * the 101: a service that does not switch would read them as another request.
+   * Forwards the request body. In an upgrade request, bytes of the new protocol are held until the
+   * 101, because a service that declines the upgrade would parse them as another request.
    */
   private forward({ carrier, body, request, held }: Forwarding, bytes: Uint8Array): void {
     if (carrier === undefined) {
@@ -312,7 +317,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     },
   }
 
-  // Events of the carrier.
+  // Carrier events.
 
   get isReplayable(): boolean {
     const { state } = this
@@ -330,10 +335,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (owedBytes > 0) this.stream.consumed(owedBytes)
   }
 
-  /** Joins the stream and the socket after the 101. HTTP framing no longer applies. */
+  /** Splices the stream and the socket together after a 101. HTTP framing no longer applies. */
   upgraded(service: Socket, rest: Uint8Array): void {
     const { stream, options, state } = this
-    assert(state.kind === 'forwarding', 'a carrier reports while its request is forwarded')
+    assert(state.kind === 'forwarding', 'a carrier reports an upgrade only in the forwarding state')
     this.dueMs = Number.POSITIVE_INFINITY
     if (rest.length > 0) stream.write(rest)
     const splice = new Splice(stream, service, () => this.finish(), options.halfCloses)
@@ -366,7 +371,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.fail(failure, isUntrue ? undefined : resetCode)
   }
 
-  /** No response has begun in time. While the client is awaited, its next bytes start the time. */
+  /**
+   * Handles the response timeout. Ignored while waiting for the client, whose next bytes restart
+   * it.
+   */
   expired(): void {
     if (this.response.status !== 0 || this.awaitsClient) return
     this.fail(this.options.reasons.late(this.timeoutMs))
@@ -374,16 +382,18 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   // Response.
 
-  /** The response is complete: the stream ends after it. */
+  /** Ends the stream once the response is complete. */
   private responded(): void {
     const { state } = this
-    assert(state.kind === 'forwarding', 'a response is read while its request is forwarded')
+    assert(state.kind === 'forwarding', 'a response completes only in the forwarding state')
     this.stream.end()
     state.carrier?.release(state.body.done)
     this.setState(OVER)
   }
 
-  /** Tells the node why. If the service was not reached, the node may try another upstream. */
+  /**
+   * Reports a failure to the node, which may try another upstream if the service was not reached.
+   */
   private fail(failure: ServiceFailure, resetCode?: number): void {
     if (this.isOver) return
     this.options.failed(failure)
@@ -410,13 +420,13 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.finish()
   }
 
-  /** Sends a response of the agent itself. */
+  /** Sends a response generated by the agent. */
   private respond(reply: LocalReply): void {
     this.note(reply)
     const { trace, status } = this.response
     const bytes = replyBytes(reply)
     const spans = trace?.responded({ status, error: this.reason })
-    // In one frame: the node resets the stream when it has read why the service failed.
+    // Write a single frame, because the node resets the stream once it has read the failure reason.
     this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
     this.stream.end()
     this.finish()
@@ -433,7 +443,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (timeoutMs > 0) this.dueMs = performance.now() + timeoutMs
   }
 
-  // States.
+  // State.
 
   private get isOver(): boolean {
     return this.state.kind === 'over'
@@ -443,12 +453,12 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     return this.state.kind === 'forwarding' ? this.state.carrier : undefined
   }
 
-  /** Whether the tunnel gets no more credit until `drained`. */
+  /** True if the tunnel should get no more credit until `drained` is called. */
   private get isServiceFull(): boolean {
     return this.state.kind === 'forwarding' && this.state.carrier?.needsDrain !== false
   }
 
-  /** Whether the service has all that came of the body, and the client owes the rest. */
+  /** True if the service has accepted the body so far and the client has yet to send the rest. */
   private get awaitsClient(): boolean {
     const { state } = this
     if (state.kind !== 'forwarding' || state.body.done || this.isServiceFull) return false
@@ -477,7 +487,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 }
 
-/** Whether all of a body with a length has arrived, and no trailers. */
+/** Returns true if a Content-Length body has arrived in full, without trailers. */
 function hasWholeBody({ request: { framing }, held, trailers, isResent }: Forwarding): boolean {
   if (isResent || framing.kind !== 'length') return trailers?.length === 0
   const heldBytes = held.reduce((sum, { length }) => sum + length, 0)

@@ -16,11 +16,11 @@ import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
-/** Says in words why a service gave no response, or only a part of one. */
+/** Builds readable reasons for a missing or incomplete service response. */
 export class FailureReasons {
   private readonly address: HostPort
   private readonly name: string
-  /** A client certificate is sent to the service. */
+  /** Whether the agent presents a client certificate to the service. */
   private readonly hasCertificate: boolean
 
   constructor(address: HostPort, hasCertificate: boolean) {
@@ -30,8 +30,9 @@ export class FailureReasons {
   }
 
   /**
-   * The connection was lost, or never made. Without an error the service closed it.
-   * `wasEstablished`: the service had accepted the handshake, so it is not unreachable.
+   * Describes a connection that was lost or never established. No `error` means that the service
+   * closed it. If `wasEstablished`, the handshake had succeeded, so the service does not count as
+   * unreachable.
    */
   lost(error: Error | undefined, wasEstablished = false): ServiceFailure {
     const { address, name } = this
@@ -60,7 +61,7 @@ export class FailureReasons {
   }
 }
 
-/** The agent's response in place of the service's; `isTold`: with the reason, for the node. */
+/** Builds the agent's error response. With `includesReason`, a header tells the node the reason. */
 export function failureResponse(told: ServiceFailure, isTold: boolean): LocalReply {
   const isTimeout = told.cause === 'timeout'
   const reply = {

@@ -27,7 +27,7 @@ function healthOf(port: number): ServiceHealth {
   return health
 }
 
-test('ServiceHealth: requests tell whether the service is up', async () => {
+test('ServiceHealth: request results mark the service up or down', async () => {
   const health = healthOf(1)
   expect(health.isUp).toBeUndefined()
   health.unreachable()
@@ -37,7 +37,7 @@ test('ServiceHealth: requests tell whether the service is up', async () => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('ServiceHealth: a service that was down is dialled until it accepts', async () => {
+test('ServiceHealth: dials a service that is down until it accepts a connection', async () => {
   const { server, port } = await listening()
   const accepted = vi.fn()
   server.on('connection', accepted)

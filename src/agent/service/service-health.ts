@@ -11,20 +11,22 @@ import type { HostPort } from '../../std/host-port.ts'
 
 export interface ServiceHealthOptions {
   readonly address: HostPort
-  /** For a service that speaks TLS. */
+  /** TLS settings, if the service uses TLS. */
   readonly tls: (() => ClientTls) | undefined
-  /** Decides in place of requests and dials. */
+  /** An active health check. If set, it determines the state instead of requests and dials. */
   readonly check?: Pick<HealthCheck, 'isUp'> | undefined
 }
 
 /**
- * Whether the service of a listener can be reached. Requests find out that it cannot; from then on
- * it is dialled every few seconds, because nodes prefer other agents meanwhile:
+ * Passive health tracking for a listener's service. A request that cannot connect marks the service
+ * down. Nodes then prefer other agents, so the service is dialled every few seconds until it
+ * recovers:
  *
  *     unknown ──▶ up ◀───── a check connects ───── down ──▶ checks
  *        └────────┴── a request cannot connect ─────▲
  *
- * A service that is up is not dialled: some log connections without a request, or ban their client.
+ * A healthy service is never dialled, because some services log empty connections or ban the
+ * client.
  */
 export class ServiceHealth {
   private readonly options: ServiceHealthOptions
@@ -37,18 +39,18 @@ export class ServiceHealth {
     this.options = options
   }
 
-  /** Undefined until the first request. */
+  /** Whether the service is reachable. Undefined until the first request. */
   get isUp(): boolean | undefined {
     if (this.options.check !== undefined) return this.options.check.isUp
     return this.state === 'unknown' ? undefined : this.state === 'up'
   }
 
-  /** A request has reached the service. */
+  /** Records that a request reached the service. */
   reached(): void {
     if (this.state !== 'up') this.settle('up')
   }
 
-  /** A request could not connect to the service. */
+  /** Records that a request could not connect to the service. */
   unreachable(): void {
     if (this.state === 'down' || this.options.check !== undefined) return
     this.settle('down')
@@ -79,7 +81,9 @@ export class ServiceHealth {
     }
   }
 
-  /** The service accepted the connection; one with TLS also needs a certificate that is trusted. */
+  /**
+   * Completes a check after the TCP connect. A TLS service must also present a trusted certificate.
+   */
   private finishCheck(connected: Socket): Socket {
     const { tls, address } = this.options
     const socket =

@@ -15,36 +15,36 @@ import { clientNetwork } from '../../std/client-network.ts'
 import type { Sender } from './own-connections.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
 
-/** A request of a tunnel's stream, with the head that the service receives. */
+/** A request read from a tunnel stream, prepared for sending to the service. */
 export interface ServiceRequest {
   readonly kind: 'request'
   readonly head: RequestHead
   readonly framing: BodyFraming
-  /** Whether trailers may follow a response with a length. */
+  /** Whether trailers may follow a response with a Content-Length. */
   readonly takesTrailers: boolean
-  /** The target and the fields as the service gets them. */
+  /** The request target and headers as sent to the service. */
   readonly target: string
   readonly fields: Fields
-  /** The protocol that the client asks to switch to. */
+  /** The protocol that the client asks to upgrade to. */
   readonly upgrade: string | undefined
-  /** The client connection of the request, if the node names it. */
+  /** The ID of the client's connection, if the node sent one. */
   readonly connectionId: string | undefined
-  /** Whether the request has credentials that log a user in to the connection. */
+  /** Whether the request carries connection-bound credentials, such as NTLM. */
   readonly hasBoundAuth: boolean
   readonly isIdempotent: boolean
-  /** Of a request that is recorded. */
+  /** Set if the request is traced. */
   readonly trace: ServiceTrace | undefined
 }
 
-/** A notice in the form of a head: a client connection has ended. */
+/** A notice, encoded as a request head, that a client connection has closed. */
 export interface ConnectionOver {
   readonly kind: 'connection-over'
   readonly connectionId: string
 }
 
-/** The inputs of a request to a service, beside its head. */
+/** Listener settings that affect how a request is prepared for the service. */
 export interface ReadOptions {
-  /** Precedes every request's path. */
+  /** Prepended to every request path. */
   readonly basePath: string
   readonly tracer: Pick<ServiceTracer, 'begin'>
   readonly rewrite?: HeadRewrite | undefined
@@ -52,7 +52,7 @@ export interface ReadOptions {
 
 const LEAVES_BASE = badRequest('the request could leave the path of the service')
 
-/** Reads the head of a stream, or refuses it. */
+/** Parses and validates the head of a stream. Returns an error reply if it is invalid. */
 export function readServiceRequest(
   text: string,
   { basePath, tracer, rewrite }: ReadOptions,
@@ -88,28 +88,39 @@ export function readServiceRequest(
   }
 }
 
-/** After an upgrade to HTTP/2 or TLS (RFC 2817) the client would write its own paths. */
+/**
+ * Returns true if the request could escape the base path. After an upgrade to HTTP/2 or TLS (RFC
+ * 2817), the client could send any path.
+ */
 function mayLeaveBase(target: string, upgrade = ''): boolean {
   if (/(?:^|,)\s*(?:h2|http|tls)/i.test(upgrade)) return true
   return target !== '*' && readPath(target) === ANY_PATH
 }
 
-/** In any spelling: CGI turns the signs in a name into one (RFC 3875 §4.1.18). */
+/**
+ * Removes path override headers in any spelling, since CGI maps punctuation in a header name to one
+ * character (RFC 3875 §4.1.18).
+ */
 function withoutPathFields(fields: Readonly<Fields>): Fields {
   const usual = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '-')
   return fields.filter((_, i) => !PATH_FIELDS.includes(usual(fields[i - (i % 2)] as string)))
 }
 
-/** Removes the client connection's id from the head, so that it reaches no service and no log. */
+/**
+ * Removes and returns the client connection ID, so that it reaches neither the service nor logs.
+ */
 function takeConnectionId(head: RequestHead): string | undefined {
   const id = fieldValue(head.fields, CONNECTION_ID_FIELD)
   if (id === undefined) return undefined
   head.fields = withoutField(head.fields, CONNECTION_ID_FIELD)
-  // A node of an earlier build passes on a field that a client sent.
+  // Validate the ID, because older nodes forward this header from clients.
   return isConnectionId(id) ? id : undefined
 }
 
-/** Who sent the request. The node writes one X-Forwarded-For, and adds its last address itself. */
+/**
+ * Identifies the request's sender. The node sends one X-Forwarded-For header and appends the last
+ * address itself.
+ */
 export function senderOf({ head: { fields } }: ServiceRequest): Sender {
   let list = ''
   for (let i = 0; i < fields.length; i += 2) {
@@ -123,15 +134,17 @@ export function senderOf({ head: { fields } }: ServiceRequest): Sender {
   }
 }
 
-/** HTTP/1.1 has a length or trailers. The length stays, unless the client announces trailers. */
+/**
+ * HTTP/1.1 allows a Content-Length or trailers, not both. Keeps the length unless the client
+ * announces trailers.
+ */
 export function isSentInChunks({ framing, fields }: ServiceRequest): boolean {
   if (framing.kind !== 'length') return framing.kind === 'chunked'
   return framing.hasTrailers === true && fieldValue(fields, 'trailer') !== undefined
 }
 
 /**
- * The head for an HTTP/1.1 service, as Latin-1 text, for a connection that stays open for the next
- * request.
+ * Formats the request head for an HTTP/1.1 keep-alive connection to the service, as Latin-1 text.
  */
 export function formatServiceHead(request: ServiceRequest): string {
   const { target, fields, upgrade } = request

@@ -11,31 +11,31 @@ import { encodeLatin1 } from '../../net/http/latin1.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ServiceTrace } from './service-trace.ts'
 
-/** The first bytes of a body, up to this length, leave in one frame with the head. */
+/** A first body chunk up to this size is sent in the same frame as the head. */
 const JOIN_BYTES_MAX = 4_096
 
-/** Writes a service's response to the tunnel with framing of its own, then ends the stream. */
+/** Writes a service's response to the tunnel stream, re-framing the body, then ends the stream. */
 export class ServiceResponse implements ResponseHandler {
   private readonly stream: Stream
-  /** Called when the whole body is written to the stream. */
+  /** Called once the whole body has been written to the stream. */
   private readonly completed: () => void
   private chunked = false
-  /** Whether trailers follow a body with a length. */
+  /** Whether trailers follow a Content-Length body. */
   private hasLateTrailers = false
-  /** A head that waits for the first bytes of its body, to leave in one frame with them. */
+  /** The response head, held back so that it can share a frame with the first body chunk. */
   private headText = ''
   status = 0
   fields: Fields = []
   byteCount = 0
-  /** Whether the service has asked for the request's body with a 100. */
+  /** Whether the service has sent 100 Continue. */
   hasContinued = false
-  /** Whether the service accepts another request on the same connection. */
+  /** Whether the service keeps the connection open for another request. */
   keepsAlive = false
   /** Whether the stream accepted the last write without queueing it. */
   writable = true
-  /** Of a request that is recorded. */
+  /** Set if the request is traced. */
   trace: ServiceTrace | undefined
-  /** Changes the fields for the client; `fields` stay those of the service. */
+  /** Rewrites the headers sent to the client. `headers` keeps the service's originals. */
   rewrite: ((fields: Fields) => Fields) | undefined
 
   constructor(stream: Stream, completed: () => void) {
@@ -52,7 +52,7 @@ export class ServiceResponse implements ResponseHandler {
   head(head: ResponseHead, framing: BodyFraming): void {
     this.status = head.status
     this.fields = withoutHopByHop(head.fields)
-    // The end of the stream cannot end a body that spans follow.
+    // A close-delimited body must be sent chunked if spans follow it on the stream.
     const isEndless = framing.kind === 'until-close' && this.trace?.isReturned === true
     this.chunked = framing.kind === 'chunked' || isEndless
     this.hasLateTrailers = framing.kind === 'length' && framing.hasTrailers === true
@@ -62,7 +62,7 @@ export class ServiceResponse implements ResponseHandler {
       staysOpen(head.fields, head.minorVersion)
     const fields = this.rewrite?.(this.fields) ?? this.fields
     this.headText = formatHead(head, [...fields, ...this.connectionFields(head)])
-    // An upgraded connection may last for days; its handshake is what is recorded.
+    // An upgraded connection may last for days, so the trace covers only the handshake.
     if (head.status === 101) this.trace?.ended(head)
   }
 
@@ -88,7 +88,7 @@ export class ServiceResponse implements ResponseHandler {
     this.completed()
   }
 
-  /** Sends a waiting head. */
+  /** Sends the head if it is being held back. */
   flush(): void {
     if (this.headText === '') return
     this.writable = this.stream.write(encodeLatin1(this.headText))

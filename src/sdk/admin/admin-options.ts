@@ -7,21 +7,22 @@ import type { AdminTarget } from './admin-port.ts'
 const DEFAULT_URL = 'http://localhost:8002'
 const TIMEOUT_MS = 30_000
 
-/** How to reach the nodes. */
+/** Options for connecting to the admin port. */
 export interface AdminOptions extends Pick<
   ConnectOptions,
   'tls' | 'proxyUrl' | 'connectTimeoutMs' | 'signal'
 > {
   /**
-   * The admin port of a node, or of the load balancer in front of the nodes: each node answers for
-   * all. http or https; its path is kept. Default: `http://localhost:8002`.
+   * The http or https URL of a node's admin port, or of the load balancer in front of the nodes.
+   * Any node can answer for the whole cluster. The URL's path is preserved. Default:
+   * `http://localhost:8002`.
    */
   readonly url?: string | URL | undefined
-  /** A token that the admin port accepts. Default: none. */
+  /** A token for the admin port. Default: none. */
   readonly token?: TokenSource | undefined
 }
 
-/** Throws a PikoError when an option is invalid. */
+/** Validates the options and applies defaults. Throws a PikoError if an option is invalid. */
 export function adminTarget(options: AdminOptions): AdminTarget {
   const { url = DEFAULT_URL, token, tls, proxyUrl, connectTimeoutMs, signal } = options
   return {

@@ -11,35 +11,37 @@ import type { TokenSource } from '../connect/connect-options.ts'
 import { abortedBy } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
-/** Above the status pages of the largest clusters, and below the longest string of V8. */
+/**
+ * Larger than the status responses of the biggest clusters, but below V8's maximum string length.
+ */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 
-/** How to reach an admin port. */
+/** Settings for connecting to an admin port. */
 export interface AdminTarget extends RouteTarget {
-  /** http or https; paths are below its path. */
+  /** The http or https base URL. Request paths are relative to it. */
   readonly url: URL
   readonly token?: TokenSource | undefined
-  /** How long a response may take to begin, and a document may stall. */
+  /** Timeout for a response to start, and for any stall while its body is read. */
   readonly timeoutMs: number
-  /** Ends all requests of `read` and `open`. */
+  /** Aborts all requests made with `read` and `open`. */
   readonly signal?: AbortSignal | undefined
 }
 
 /** A request to an admin port. */
 export interface AdminRequest {
-  /** GET by default. */
+  /** The HTTP method. Defaults to GET. */
   readonly method?: string
-  /** For example `api/v1/endpoints`; names in it are percent-encoded. */
+  /** The path, such as `api/v1/endpoints`. Names in it must be percent-encoded. */
   readonly path: string
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
-  /** Sent as JSON. */
+  /** The request body, sent as JSON. */
   readonly body?: unknown
-  /** The part of the time that the node itself was asked to wait. */
+  /** How long the node was asked to wait (long polling). Added to the timeout. */
   readonly waitMs?: number
 }
 
-/** The whole response of an admin port. */
+/** A fully read response from an admin port. */
 export interface AdminResponse {
   readonly status: number
   readonly text: string
@@ -47,8 +49,8 @@ export interface AdminResponse {
 }
 
 /**
- * The client of a node's admin port. The SDK uses `read` and `open`, whose failures are PikoErrors.
- * Commands use `exchange`, and explain a failure by their flags.
+ * An HTTP client for a node's admin port. The SDK uses `read` and `open`, which fail with
+ * PikoErrors. CLI commands use `exchange`, and explain failures in terms of their own flags.
  */
 export class AdminPort {
   readonly signal: AbortSignal | undefined
@@ -59,7 +61,10 @@ export class AdminPort {
     this.signal = target.signal
   }
 
-  /** The response, whatever its status. Rejects when it is not complete before `signal` aborts. */
+  /**
+   * Sends a request and returns the response, whatever its status. Rejects if `signal` aborts
+   * first.
+   */
   async exchange(request: AdminRequest, signal: AbortSignal): Promise<AdminResponse> {
     const response = await this.send(request, signal)
     const text = await readText(response, RESPONSE_BYTES_MAX)
@@ -67,7 +72,7 @@ export class AdminPort {
     return { status, text, isFromProxyPort: namesProxyPort(response) }
   }
 
-  /** The JSON document that a node responds with. */
+  /** Sends a request and returns the parsed JSON response. */
   async read(request: AdminRequest): Promise<unknown> {
     const response = await this.open(request)
     response.setTimeout(this.target.timeoutMs, () => response.destroy())
@@ -80,7 +85,7 @@ export class AdminPort {
     }
   }
 
-  /** Resolves with the head of a response whose status is 200. */
+  /** Sends a request and resolves once a 200 response starts. Rejects on any other status. */
   async open(request: AdminRequest): Promise<IncomingMessage> {
     const { url, signal } = this.target
     const timeoutMs = this.target.timeoutMs + (request.waitMs ?? 0)
@@ -130,7 +135,7 @@ function adminError(thrown: unknown, { url, tls }: AdminTarget): PikoError {
     const advice = `set the URL to its ${portWithDefault('admin')}`
     return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${advice}`)
   }
-  // Only a node says in JSON why it refuses.
+  // Only a node sends a JSON error body.
   const isFromNode = error !== undefined
   return connectError(new DialError(thrown.code, message, { status, error, isFromNode, cause }))
 }

@@ -10,16 +10,16 @@ const EVENTS = [
   { id: undefined, type: 'message', data: 'x' },
 ]
 
-test('EventParser: reads ids, types and data, and skips comments', () => {
+test('EventParser: parses IDs, types and data, and skips comments', () => {
   expect(new EventParser().read(STREAM)).toEqual(EVENTS)
 })
 
-test('EventParser: an event may arrive in any pieces', () => {
+test('EventParser: reassembles an event that arrives in several chunks', () => {
   const parser = new EventParser()
   expect(Array.from(STREAM).flatMap((piece) => parser.read(piece))).toEqual(EVENTS)
 })
 
-test('EventParser: it does not matter where the pieces are cut', () => {
+test('EventParser: gives the same result wherever the input is split', () => {
   const cuts = fc.array(fc.nat(STREAM.length), { maxLength: 8 })
   fc.assert(
     fc.property(cuts, (places) => {
@@ -31,11 +31,11 @@ test('EventParser: it does not matter where the pieces are cut', () => {
   )
 })
 
-test('EventParser: a type without data and id is no event', () => {
+test('EventParser: ignores a block that has a type but no data or ID', () => {
   expect(new EventParser().read('event: none\n\n')).toEqual([])
 })
 
-test('EventParser: an event without an end does not fill the memory', () => {
+test('EventParser: limits the memory used by an unterminated event', () => {
   const parser = new EventParser()
   const mebibyte = 'x'.repeat(1024 * 1024)
   for (let i = 0; i < 4; i++) expect(parser.read(mebibyte)).toEqual([])

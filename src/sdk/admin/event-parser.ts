@@ -1,21 +1,21 @@
-/** One block of a stream of server-sent events. */
+/** One event block in a server-sent events stream. */
 export interface ServerSentEvent {
   /** Undefined when the block has no `id` line. */
   readonly id: string | undefined
   /** 'message' when the block has no `event` line. */
   readonly type: string
-  /** '' for a block that only tells the id of the last event. */
+  /** Empty for a block that only updates the last event ID. */
   readonly data: string
 }
 
-/** The longest event of a node is a hundred times shorter. */
+/** About a hundred times the size of the largest event that a node sends. */
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024
 
-/** Splits a text that arrives in pieces into server-sent events (WHATWG HTML §9.2.6). */
+/** An incremental parser for server-sent events (WHATWG HTML §9.2.6). */
 export class EventParser {
   private rest = ''
 
-  /** The events that end in this piece. Throws a RangeError when one is too long. */
+  /** Returns the events that this chunk completes. Throws a RangeError if an event is too long. */
   read(piece: string): readonly ServerSentEvent[] {
     const blocks = (this.rest + piece).split(/\r?\n\r?\n/)
     this.rest = blocks.pop() ?? ''

@@ -10,7 +10,7 @@ async function idsOf(count: number, options: EventOptions): Promise<string[]> {
   return ids
 }
 
-test('events: continues after the last event, and skips those that come again', async () => {
+test('events: resumes after the last event and skips duplicates', async () => {
   const asked: unknown[] = []
   const url = await adminPort(({ url: path, headers }, response) => {
     asked.push([path, headers['last-event-id']])
@@ -26,7 +26,7 @@ test('events: continues after the last event, and skips those that come again', 
   ])
 })
 
-test('events: connects again after a silence, but not while the program is busy', async () => {
+test('events: reconnects after an idle timeout, but not while the application is busy', async () => {
   let connections = 0
   const url = await adminPort((_request, response) => {
     connections += 1
@@ -48,7 +48,7 @@ test('events: connects again after a silence, but not while the program is busy'
   await stream.return()
 })
 
-test('events: a refusal that a retry cannot change ends it', async () => {
+test('events: throws on a rejection that is not retryable', async () => {
   const refuse = async (status: number, body: string) => {
     const url = await adminPort((_request, response) => response.writeHead(status).end(body))
     return idsOf(1, { url }).catch((error: unknown) => error)
@@ -63,7 +63,7 @@ test('events: a refusal that a retry cannot change ends it', async () => {
   })
 })
 
-test('events: without a node it tries again until it is aborted', async () => {
+test('events: retries until aborted when no node is reachable', async () => {
   const program = new AbortController()
   const reasons: string[] = []
   const onReconnecting = (reason: PikoError): void => {
@@ -74,7 +74,7 @@ test('events: without a node it tries again until it is aborted', async () => {
   expect(reasons).toEqual(['unreachable', 'unreachable', 'unreachable'])
 })
 
-test('events: an option that cannot be used is named', async () => {
+test('events: the error for an invalid option names the option', async () => {
   await expect(idsOf(1, { url: 'localhost:8002' })).rejects.toMatchObject({
     code: 'invalid-option',
     message: 'url: localhost:8002 is neither an http nor an https URL',

@@ -9,39 +9,42 @@ import { AdminPort } from './admin-port.ts'
 import type { PikoEvent } from './documents.ts'
 import { EventParser, type ServerSentEvent } from './event-parser.ts'
 
-/** Which events `events` yields. */
+/** Selects which events `events` yields. */
 export interface EventFilter {
-  /** Only events of these types, or of groups: `['endpoint.*', 'node.unreachable']`. */
+  /** Only events of these types, with `.*` for a group: `['endpoint.*', 'node.unreachable']`. */
   readonly types?: readonly (PikoEvent['type'] | `${string}.*`)[] | undefined
-  /** Only events of this tenant. */
+  /** Only events for this tenant. */
   readonly tenantId?: string | undefined
-  /** Only events of this node, endpoint, port, limit or token. */
+  /** Only events about this node, endpoint, port, limit or token. */
   readonly subject?: string | undefined
 }
 
-/** Options of `events`. */
+/** Options for `events`. */
 export interface EventOptions extends AdminOptions, EventFilter {
   /**
-   * The id of an event: those after it come first. The nodes remember 5,000 events. Some from the
-   * ten seconds before may come again.
+   * Resumes after the event with this ID. Nodes retain 5,000 events. Events from up to ten seconds
+   * before it may be delivered again.
    */
   readonly after?: string | undefined
-  /** Without `after`: how many past events come first. Default: 0. */
+  /** How many past events to yield first, if `after` is not set. Default: 0. */
   readonly last?: number | undefined
-  /** Called when the connection is lost or a node does not respond, before the next attempt. */
+  /** Called before each retry, when the connection is lost or a node does not respond. */
   readonly onReconnecting?: ((reason: PikoError, retryMs: number) => void) | undefined
 }
 
-/** Nodes send something every 15 s. */
+/** Idle timeout for the event stream. Nodes send data at least every 15 s. */
 const SILENCE_MS = 40_000
 
-/** Another node may repeat events of the last seconds; each node remembers this many. */
+/**
+ * How many event IDs to keep for deduplication, since another node may repeat recent events.
+ * Matches the number that each node retains.
+ */
 const KNOWN_MAX = 5_000
 
 /**
- * The events of the cluster, as they happen: endpoints that come online or go, tunnels, nodes,
- * certificates. It connects again without end and misses nothing in between. Throws a PikoError
- * when a retry cannot help, and when `signal` is aborted.
+ * Yields cluster events as they happen: endpoints going online or offline, and changes to tunnels,
+ * nodes and certificates. Reconnects indefinitely without missing events. Throws a PikoError on an
+ * error that is not retryable, or when `signal` is aborted.
  *
  *     for await (const event of events({ types: ['endpoint.*'], token })) {
  *       console.log(event.timestamp, event.type, event.subject)
@@ -57,7 +60,7 @@ interface FollowOptions extends Omit<EventOptions, keyof AdminOptions | 'types'>
   readonly types?: readonly string[] | undefined
 }
 
-/** The events that `port` sends, over as many connections as it takes. */
+/** Yields the events from `port`, reconnecting as needed. */
 export async function* followEvents(
   port: AdminPort,
   { types, tenantId, subject, last, after, onReconnecting }: FollowOptions,
@@ -74,7 +77,7 @@ export async function* followEvents(
       for await (const { id, type, data } of sentEvents(response)) {
         backoff.reset()
         lastId = id ?? lastId
-        // The node closes this connection: the program has read too slowly.
+        // `slow` means that the node is closing this connection because the reader fell behind.
         if (data === '' || type === 'slow') continue
         const event = JSON.parse(data) as PikoEvent
         if (!known.add(event.id)) continue
@@ -92,7 +95,7 @@ export async function* followEvents(
   }
 }
 
-/** The events of one response. Throws when it is silent for too long. */
+/** Yields the events in one response. Throws if the response is idle for too long. */
 async function* sentEvents(
   response: IncomingMessage,
 ): AsyncGenerator<ServerSentEvent, void, undefined> {
@@ -100,7 +103,7 @@ async function* sentEvents(
   const pieces = response.setEncoding('utf8')[Symbol.asyncIterator]()
   try {
     for (;;) {
-      // It runs only while the program waits for the node, not while the node waits for it.
+      // The timer runs only while waiting for the node, not while the application handles an event.
       const silence = setTimeout(
         () => response.destroy(new PikoError('connection-lost', 'the node has gone silent')),
         SILENCE_MS,

@@ -1,4 +1,4 @@
-/** The SDK for programs that operate Piko: who is connected, and what changes. */
+/** The Piko admin SDK, for applications that list connected endpoints and follow cluster events. */
 export type { AdminOptions } from './admin-options.ts'
 export type {
   Agent,

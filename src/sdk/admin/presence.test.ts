@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { adminPort } from '../../../test/support/admin-port.ts'
 import { endpoints } from './index.ts'
 
-test('endpoints: follows the cursor to the end', async () => {
+test('endpoints: follows the pagination cursor to the last page', async () => {
   const pages: Readonly<Record<string, object>> = {
     '/lb/api/v1/endpoints?state=all&limit=1000': { endpoints: [{ id: 'a' }], next: 'a&b' },
     '/lb/api/v1/endpoints?state=all&cursor=a%26b&limit=1000': { endpoints: [{ id: 'b' }] },
@@ -15,7 +15,7 @@ test('endpoints: follows the cursor to the end', async () => {
   expect(found).toEqual(['a', 'b'])
 })
 
-test('endpoints: a response that breaks off is no result', async () => {
+test('endpoints: throws on a truncated response', async () => {
   const url = await adminPort((_request, response) => {
     const begin = '{"endpoints":[]}'
     response.writeHead(200, { 'content-length': 100 }).write(begin, () => response.destroy())

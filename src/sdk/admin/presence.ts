@@ -3,20 +3,20 @@ import { adminTarget, type AdminOptions } from './admin-options.ts'
 import { AdminPort } from './admin-port.ts'
 import type { Endpoint, EndpointDetail } from './documents.ts'
 
-/** Options of `presence`. */
+/** Options for `presence`. */
 export interface PresenceOptions extends AdminOptions {
-  /** The tenant of the endpoint. Default: none. */
+  /** The endpoint's tenant. Default: none. */
   readonly tenantId?: string | undefined
   /**
-   * Wait until the endpoint is online, in milliseconds, at most 600,000. After it `presence`
-   * rejects with `unavailable`. Default: 0, no wait.
+   * How long to wait for the endpoint to come online, in milliseconds, up to 600,000. On timeout,
+   * `presence` rejects with `unavailable`. Default: 0, which does not wait.
    */
   readonly waitMs?: number | undefined
 }
 
 /**
- * Whether an endpoint is online, since when, and where its tunnels come from. Resolves with
- * undefined for an endpoint that has no tunnel and had none lately.
+ * Returns whether an endpoint is online, since when, and where its tunnels come from. Resolves with
+ * undefined if the endpoint has no tunnel and has not had one recently.
  *
  *     const device = await presence('device-7', { token })
  *     console.log(device?.state, device?.connected[0]?.agent?.version)
@@ -41,23 +41,25 @@ export async function presence(
   }
 }
 
-/** Options of `endpoints`. */
+/** Options for `endpoints`. */
 export interface EndpointsOptions extends AdminOptions {
-  /** `gone`: those that had tunnels within the last day. Default: `online`. */
+  /**
+   * Filters by state. `gone` means offline, but connected within the last day. Default: `online`.
+   */
   readonly state?: 'online' | 'gone' | 'all' | undefined
-  /** Only endpoints whose name contains this text, in any case. */
+  /** Only endpoints whose name contains this string, ignoring case. */
   readonly search?: string | undefined
-  /** Only endpoints of this tenant. */
+  /** Only endpoints that belong to this tenant. */
   readonly tenantId?: string | undefined
   /** Only endpoints with a tunnel to this node. */
   readonly nodeId?: string | undefined
 }
 
-/** Endpoints in one response. */
+/** Number of endpoints to request per page. */
 const PAGE = 1_000
 
 /**
- * The endpoints of the cluster, sorted by name.
+ * Yields the cluster's endpoints, sorted by name.
  *
  *     for await (const { id, gone_since } of endpoints({ state: 'gone', token })) {
  *       console.log(id, 'was last seen at', gone_since)

@@ -1,11 +1,10 @@
-/** The functions to call for each signal. */
+/** The callbacks registered for each signal. */
 const HOOKS = new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
- * Calls `act` once when the signal is aborted, or at once if it already is; the returned function
- * cancels that. All calls for one
- * signal share one listener on it, so that a signal for many listeners and dials causes no warning
- * about a leak.
+ * Calls `callback` once when the signal is aborted, or immediately if it already is. Returns a
+ * function that unregisters the callback. All callbacks for a signal share one event listener, so
+ * using one signal for many listeners and dials does not trigger Node's leak warning.
  */
 export function onAbort(signal: AbortSignal | undefined, act: () => void): () => void {
   if (signal === undefined) return () => {}

@@ -5,7 +5,7 @@ const DEADLINE = { timeoutMs: 60_000, signal: new AbortController().signal }
 
 const never = async () => new Promise<string>(() => {})
 
-test('authorizationFields: a token is sent as a bearer token', async () => {
+test('buildAuthorizationHeaders: sends the token as a bearer token', async () => {
   expect(await authorizationFields('abc.def', DEADLINE)).toEqual({
     authorization: 'Bearer abc.def',
   })
@@ -13,7 +13,7 @@ test('authorizationFields: a token is sent as a bearer token', async () => {
   expect(await authorizationFields(undefined, DEADLINE)).toEqual({})
 })
 
-test('authorizationFields: a token function is called each time', async () => {
+test('buildAuthorizationHeaders: calls a token function every time', async () => {
   let count = 0
   const token = async () => `token-${(count += 1)}`
   for (const expected of ['Bearer token-1', 'Bearer token-2']) {
@@ -21,7 +21,7 @@ test('authorizationFields: a token function is called each time', async () => {
   }
 })
 
-test('authorizationFields: the failure of a token function is retryable', async () => {
+test("buildAuthorizationHeaders: a token function's failure is retryable", async () => {
   const cause = new Error('vault is sealed')
   const token = async () => Promise.reject(cause)
   await expect(authorizationFields(token, DEADLINE)).rejects.toMatchObject({
@@ -31,7 +31,7 @@ test('authorizationFields: the failure of a token function is retryable', async 
   })
 })
 
-test('authorizationFields: a token function that does not settle times out', async () => {
+test('buildAuthorizationHeaders: times out a token function that never settles', async () => {
   const { signal } = DEADLINE
   await expect(authorizationFields(never, { timeoutMs: 1, signal })).rejects.toMatchObject({
     code: 'token-failed',
@@ -39,21 +39,21 @@ test('authorizationFields: a token function that does not settle times out', asy
   })
 })
 
-test('authorizationFields: an abort ends the wait for a token function', async () => {
+test('buildAuthorizationHeaders: aborting stops the wait for a token function', async () => {
   const program = new AbortController()
   const fields = authorizationFields(never, { timeoutMs: 60_000, signal: program.signal })
   program.abort()
   await expect(fields).rejects.toMatchObject({ code: 'aborted' })
 })
 
-test('authorizationFields: a token that contains a field is refused and not shown', async () => {
+test('buildAuthorizationHeaders: rejects a token that would inject a header, without revealing it', async () => {
   const token = 'a\r\nx-evil: 1'
   const failure = await authorizationFields(token, DEADLINE).catch((error: unknown) => error)
   expect(failure).toMatchObject({ code: 'invalid-option' })
   expect(String(failure)).not.toContain('evil')
 })
 
-test('authorizationFields: spaces and line breaks around a token are removed', async () => {
+test('buildAuthorizationHeaders: trims whitespace and line breaks around a token', async () => {
   const expected = { authorization: 'Bearer abc' }
   expect(await authorizationFields(' abc \r\n', DEADLINE)).toEqual(expected)
   expect(await authorizationFields(() => '\tabc ', DEADLINE)).toEqual(expected)

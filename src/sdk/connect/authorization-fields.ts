@@ -3,18 +3,18 @@ import type { Enrollment, TokenSource } from './connect-options.ts'
 import { onAbort } from './abort-hooks.ts'
 import { PikoError } from './piko-error.ts'
 
-/** Visible ASCII characters only (RFC 9110 §5.5), so that a token cannot contain another field. */
+/** Visible ASCII only (RFC 9110 §5.5), so that a token cannot inject another header. */
 const TOKEN = /^[\x21-\x7e]+$/
 
 export interface TokenDeadline {
-  /** How long a token function may take. */
+  /** Timeout for a token function. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
 }
 
 /**
- * The authorization field with the token; calls a token function. Rejects with a PikoError when the
- * function fails, or when the token has characters that a field cannot have.
+ * Builds the Authorization header, calling the token function if there is one. Rejects with a
+ * PikoError if the function fails or the token contains characters that are invalid in a header.
  */
 export async function authorizationFields(
   token: TokenSource | undefined,
@@ -22,16 +22,16 @@ export async function authorizationFields(
 ): Promise<Record<string, string>> {
   const given = typeof token === 'function' ? await callFunction(token, deadline) : (token ?? '')
   if (typeof given !== 'string') {
-    throw new PikoError('invalid-option', `token: must be a string, and is ${typeof given}`)
+    throw new PikoError('invalid-option', `token: must be a string, got ${typeof given}`)
   }
   const text = bareToken(given)
   if (text === '') return {}
   if (/^\$\{\w+(?::[^}]*)?\}$/.test(text)) {
-    throw new PikoError('invalid-option', `token: is ${text}, which was not replaced`)
+    throw new PikoError('invalid-option', `token: is the placeholder ${text}, which was not replaced`)
   }
-  // The message does not contain the token: most of it may be valid.
+  // Keep the token out of the message, since most of it may be valid.
   if (!TOKEN.test(text)) {
-    throw new PikoError('invalid-option', 'token: has characters that a token cannot have')
+    throw new PikoError('invalid-option', 'token: contains invalid characters')
   }
   return { authorization: `Bearer ${text}` }
 }

@@ -24,7 +24,7 @@ test.each([
       'one: "acme"',
   ],
   ['503: node is leaving', ORDERS, undefined],
-])('adviceOn: %s', (message, credential, expected) => {
+])('getAdvice: %s', (message, credential, expected) => {
   const reason = new PikoError('unauthorized', message)
   const advice = adviceOn(reason, {
     token: credential,

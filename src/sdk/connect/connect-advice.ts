@@ -1,16 +1,16 @@
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import type { PikoError } from './piko-error.ts'
 
-/** The settings of a program that connects to Piko, as far as a refusal can concern them. */
+/** The client settings that can cause Piko to reject a connection. */
 export interface Credentials {
   readonly token: string
   readonly tenantId: string
   readonly endpointId: string
-  /** The token is one that a node gave to an enrolled agent. */
+  /** True if a node issued the token to an enrolled agent. */
   readonly isEnrolled?: boolean
 }
 
-/** The claims that the advice shows; the token is not verified here. */
+/** The JWT claims quoted in the advice. The token is not verified here. */
 interface ShownClaims {
   readonly exp?: number
   readonly nbf?: number
@@ -23,10 +23,10 @@ interface ShownClaims {
 }
 
 const HOST_ADVICE =
-  'the claim piko.hosts of connect.token has to name the host; if the server has tenants, so has ' +
-  'hosts of the tenant'
+  'the piko.hosts claim of connect.token must include the host; if the server has tenants, ' +
+    'so must the tenant’s hosts'
 
-/** The advice as a field of a log line. */
+/** Returns the advice as a log field, or no fields if there is none. */
 export function adviceField(
   reason: PikoError,
   credentials: Credentials,
@@ -36,8 +36,9 @@ export function adviceField(
 }
 
 /**
- * Advice on a refusal for the operator of an agent or a forward, by the error of the response.
- * Undefined when the error explains itself. Contains claims of the token, never the token.
+ * Tells the operator of `piko agent` or `piko forward` how to fix a rejection, based on the
+ * response's error. Returns undefined if the error is self-explanatory. May quote the token's
+ * claims, but never the token.
  */
 export function adviceOn(reason: PikoError, credentials: Credentials): string | undefined {
   const { token, tenantId, endpointId } = credentials
@@ -45,7 +46,7 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
   const text = reason.message.replace(/^\d+: /, '')
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
-    // Its token may be older than an operator's change, so the patterns in it may be wrong.
+    // The token may predate an operator's change, so do not quote its endpoint patterns.
     const remedy = 'an operator can add it with piko admin agent change --listen'
     return `the enrollment does not permit ${JSON.stringify(endpointId)}; ${remedy}`
   }
@@ -72,7 +73,7 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
   }
 }
 
-/** The clock of the node may be behind this one by so much. */
+/** How far the node's clock may lag behind the local clock. */
 const SKEW_MS = 300_000
 
 function invalidText({ nbf }: ShownClaims): string {

@@ -12,21 +12,21 @@ function finalStatuses(origin: { isFromNode: boolean; error?: string }): number[
   })
 }
 
-test('connectError: few statuses of a node are final', () => {
+test('toConnectError: only a few statuses from a node are permanent', () => {
   expect(finalStatuses({ isFromNode: true })).toEqual([400, 401, 403, 404, 409])
 })
 
-test('connectError: the same statuses with an error text of the Go Piko are final', () => {
+test('toConnectError: the same statuses are permanent with a Go Piko error message', () => {
   const origin = { isFromNode: false, error: 'endpoint not permitted' }
   expect(finalStatuses(origin)).toEqual([400, 401, 403, 404, 409])
 })
 
-test('connectError: no status of a proxy in front of Piko is final', () => {
+test('toConnectError: every status from a proxy in front of Piko is retryable', () => {
   expect(finalStatuses({ isFromNode: false })).toEqual([])
   expect(finalStatuses({ isFromNode: false, error: 'log in first' })).toEqual([])
 })
 
-test("connectError: a refusal keeps the server's status and message", () => {
+test("toConnectError: a rejection keeps the server's status and message", () => {
   const options = { status: 401, isFromNode: true }
   const error = connectError(new DialError('status', '401: invalid token', options))
   expect(error).toMatchObject({
@@ -41,11 +41,11 @@ test.each([
   ['network', 'unreachable', true],
   ['proxy', 'proxy-refused', true],
   ['aborted', 'aborted', false],
-] as const)('connectError: %s becomes %s', (code, expected, retryable) => {
+] as const)('toConnectError: maps %s to %s', (code, expected, retryable) => {
   expect(connectError(new DialError(code, 'text'))).toMatchObject({ code: expected, retryable })
 })
 
-test('connectError: returns a PikoError unchanged, and wraps other errors as the cause', () => {
+test('toConnectError: returns a PikoError unchanged, and wraps other errors as the cause', () => {
   const failed = new PikoError('token-failed')
   expect(connectError(failed)).toBe(failed)
   const cause = new Error('boom')

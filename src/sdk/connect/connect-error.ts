@@ -5,8 +5,8 @@ import type { PikoErrorCode } from './piko-error.ts'
 import { explainWrongPort } from './wrong-port.ts'
 
 /**
- * Turns the error of a failed attempt to connect into a PikoError. `url` is the dialled URL: the
- * response may come from another port of the node than the URL should lead to.
+ * Converts a failed connection attempt's error to a PikoError. `url` is the dialled URL, used to
+ * detect a response from the wrong Piko port.
  */
 export function connectError(thrown: unknown, url?: URL): PikoError {
   const error = toError(thrown)
@@ -17,7 +17,7 @@ export function connectError(thrown: unknown, url?: URL): PikoError {
   const code = codeOf(error)
   const wrongPort = url && explainWrongPort(error, url)
   if (wrongPort !== undefined) {
-    // The URL may lead through another Piko, whose upstream is starting or which wants a token.
+    // The URL may go through another Piko whose upstream is starting or that requires a token.
     const final = KEPT_AT_WRONG_PORT.has(code) ? code : 'rejected'
     return new PikoError(final, wrongPort, { status, cause })
   }
@@ -32,7 +32,7 @@ const KEPT_AT_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
   'unauthorized',
 ])
 
-/** Whether the token was refused for its `exp`. The text is a contract, also of the Go Piko. */
+/** Returns true if the token was rejected as expired. The message is stable, in the Go Piko too. */
 export function isExpiredToken({ status, message }: PikoError): boolean {
   return status === 401 && message.endsWith(': expired token')
 }
@@ -51,7 +51,7 @@ const CODES = {
   network: 'unreachable',
 } as const
 
-/** Statuses of Piko that a retry cannot change. */
+/** Piko response statuses that are not retryable. */
 const FINAL_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [400, 'rejected'],
   [401, 'unauthorized'],
@@ -60,7 +60,10 @@ const FINAL_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [409, 'rejected'],
 ])
 
-/** Errors of nodes that do not name themselves: the Go Piko, older nodes, and TLS ports. */
+/**
+ * Error messages that identify a response as Piko's when it has no node header: from the Go Piko,
+ * older nodes and TLS ports.
+ */
 const PIKO_MESSAGES: ReadonlySet<string> = new Set([
   'missing authorization',
   'invalid authorization',
@@ -74,7 +77,7 @@ const PIKO_MESSAGES: ReadonlySet<string> = new Set([
   'this port speaks TLS: use https',
 ])
 
-/** Statuses that a retry can change, from a node or from a proxy in front of it. */
+/** Retryable statuses, whether they come from a node or from a proxy in front of it. */
 const TEMPORARY_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [502, 'no-upstream'],
   [408, 'unavailable'],

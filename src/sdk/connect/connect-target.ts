@@ -8,15 +8,15 @@ import { parseProxyUrl } from './piko-url.ts'
 
 const CONNECT_TIMEOUT_MS = 30_000
 
-/** How to connect to Piko, and the endpoint to listen at or to dial. */
+/** The settings for connecting to Piko, plus the endpoint to listen on or dial. */
 export interface EndpointTarget extends ConnectTarget {
   readonly url: string
   readonly endpointId: string
 }
 
 /**
- * Checks the options for connecting, and completes them from the environment. Throws a PikoError
- * when one is invalid.
+ * Validates the connection options and fills in defaults from the environment. Throws a PikoError
+ * if an option is invalid.
  */
 export function connectTarget(
   endpointId: string,
@@ -24,7 +24,7 @@ export function connectTarget(
   defaultUrl: string,
 ): EndpointTarget {
   const { url, token, tenantId, tls, proxyUrl, connectTimeoutMs = CONNECT_TIMEOUT_MS } = options
-  // Programs without types pass undefined when a variable of the environment is missing.
+  // Untyped callers may pass undefined, for example when an environment variable is unset.
   if (typeof endpointId !== 'string' || endpointId === '') {
     throw new PikoError('invalid-option', `endpoint: ${describeValue(endpointId)}`)
   }
@@ -41,29 +41,30 @@ export function connectTarget(
 }
 
 /**
- * A duration for a timer, where Infinity is the longest. Throws a PikoError when it is not above 0.
+ * Clamps a duration, including Infinity, to the longest timer. Throws a PikoError unless it is
+ * positive.
  */
 export function timerMs(option: string, durationMs: number): number {
   if (durationMs > 0) return Math.min(durationMs, TIMER_MAX_MS)
   throw new PikoError('invalid-option', `${option}: must be above 0`)
 }
 
-/** The error of a call that the program's own signal aborted. */
+/** Creates the error for a call aborted by the application's signal. */
 export function abortedBy(signal: AbortSignal | undefined): PikoError {
   return new PikoError('aborted', undefined, { cause: signal?.reason })
 }
 
 function describeValue(value: unknown): string {
-  return value === '' ? 'is empty' : `must be a string, and is ${String(value)}`
+  return value === '' ? 'is empty' : `must be a string, got ${String(value)}`
 }
 
-/** Throws a PikoError when the URL is not that of an HTTP proxy. */
+/** Parses the `proxyUrl` option. Throws a PikoError if it is not a valid HTTP proxy URL. */
 export function readProxyUrl(proxyUrl: string | URL | false | undefined): URL | 'none' | undefined {
   if (proxyUrl === false) return 'none'
   return proxyUrl === undefined ? undefined : parseProxyUrl(String(proxyUrl))
 }
 
-/** Throws a PikoError when a certificate or key is invalid. */
+/** Loads a TLS option. Throws a PikoError if a certificate or key is invalid. */
 export function readTls(option: string, tls: ClientTlsOptions): ClientTls {
   try {
     return new ClientTls(tls)

@@ -9,28 +9,28 @@ import { connectError } from './connect-error.ts'
 import type { TokenSource } from './connect-options.ts'
 
 /**
- * Shared by all connections to Piko, since it remembers which addresses of a host are reachable.
+ * Shared by all connections to Piko, because it caches which of a host's addresses are reachable.
  */
 const DIALER = new SocketDialer()
 
-/** How to connect to a port of Piko, for listeners and dials. */
+/** Settings for connecting to a Piko port, shared by listeners and dials. */
 export interface ConnectTarget {
   readonly token?: TokenSource | undefined
   readonly tenantId?: string | undefined
-  /** Called at every attempt to connect, so that a renewed certificate takes effect. */
+  /** Called on every connection attempt, so that a renewed certificate takes effect. */
   readonly tls?: (() => ClientTls) | undefined
-  /** An HTTP proxy to connect through. Default: the proxy that the environment names. */
+  /** An HTTP proxy to connect through. Default: the proxy set in the environment. */
   readonly proxyUrl?: URL | 'none' | undefined
-  /** Limit for one attempt to connect; the token function has the same limit before it. */
+  /** Timeout for one connection attempt. The token function gets the same timeout separately. */
   readonly connectTimeoutMs: number
 }
 
-/** The header fields of one attempt, and the handlers of the response's fields. */
+/** One attempt's request headers, and the callbacks that receive the response headers. */
 export interface ConnectAttempt extends Pick<DialOptions, 'signal' | 'answered' | 'refused'> {
   readonly fields: Readonly<Record<string, string>>
 }
 
-/** One attempt to open a WebSocket at `url`. Rejects with a PikoError. */
+/** Makes one attempt to open a WebSocket to `url`. Rejects with a PikoError. */
 export async function connect(
   url: URL,
   target: ConnectTarget,

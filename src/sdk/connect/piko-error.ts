@@ -1,61 +1,63 @@
 import { CodedError } from '../../std/errors.ts'
 
 interface ErrorRow {
-  /** Whether the same call can succeed later, with nothing changed on this side. */
+  /** Whether the same call may succeed later without any change by the caller. */
   readonly retryable: boolean
   readonly text: string
 }
 
-/** All errors of the SDK. Programs distinguish them by code. */
+/** Every error code that the SDK uses, with its default message and whether it is retryable. */
 export const PIKO_ERRORS = {
-  /** An option or argument cannot be used; the message names it. */
+  /** An option or argument is invalid. The message says which. */
   'invalid-option': { retryable: false, text: 'an option is invalid' },
-  /** The local port of `forwardPort` is in use or not permitted; the cause says which. */
+  /** `forwardPort` cannot bind its local port: it is in use or not permitted. See `cause`. */
   'port-unavailable': { retryable: true, text: 'the local port cannot be opened' },
-  /** A loop over a listener whose connections go to a handler, a server or a service. */
+  /**
+   * The listener cannot be iterated, because a handler, server or service takes its connections.
+   */
   'connections-taken': {
     retryable: false,
     text: "the connections of this listener go to a handler of 'connection', serve or forwardTo",
   },
-  /** The program's `signal` was aborted. */
+  /** The application's `signal` was aborted. */
   aborted: { retryable: false, text: 'aborted by the program' },
-  /** The program's token function threw or took too long; the cause is its error. */
+  /** The token function threw or timed out. `cause` is the error it threw. */
   'token-failed': { retryable: true, text: 'the token function failed' },
-  /** 401: the token is missing, wrong, expired, or not for this endpoint. */
+  /** 401: the token is missing, invalid, expired, or not valid for this endpoint. */
   unauthorized: { retryable: false, text: 'Piko does not accept the token' },
-  /** Another final response of Piko, such as 404: the URL is that of another port. */
+  /** Any other permanent rejection by Piko, such as a 404 because the URL is for the wrong port. */
   rejected: { retryable: false, text: 'Piko rejects the request' },
-  /** The endpoint of a dial has no upstream, or none that can be reached (502). */
+  /** 502: the dialled endpoint has no reachable upstream. */
   'no-upstream': { retryable: true, text: 'the endpoint has no available upstream' },
   /** 408, 429, 500, 503 or 504: the node is starting, stopping or overloaded. */
   unavailable: { retryable: true, text: 'Piko is not available' },
-  /** A response that does not come from Piko: a login page, a redirect, a load balancer's 404. */
+  /** The response did not come from Piko: a login page, a redirect or a load balancer's 404. */
   'not-piko': {
     retryable: true,
     text: 'the response comes from a server in front of Piko, or from another program',
   },
-  /** No response, no WebSocket handshake, or a certificate that is not trusted. */
+  /** There was no response, the WebSocket handshake failed, or the certificate is not trusted. */
   unreachable: { retryable: true, text: 'Piko cannot be reached' },
   /** The HTTP proxy did not open a connection to Piko. */
   'proxy-refused': { retryable: true, text: 'the proxy refuses to connect to Piko' },
-  /** The node asked the listener to connect again: it stops, or it spreads the tunnels. */
+  /** The node asked the listener to reconnect, because it is shutting down or rebalancing. */
   draining: { retryable: true, text: 'the node asks the listener to connect again' },
-  /** The tunnel or the connection broke off. */
+  /** The tunnel or connection closed unexpectedly. */
   'connection-lost': { retryable: true, text: 'the connection was lost' },
-  /** The other end reset this connection. */
+  /** The peer reset the connection. */
   reset: { retryable: true, text: 'the connection was reset' },
 } as const satisfies Record<string, ErrorRow>
 
-/** The codes of PIKO_ERRORS. */
+/** An error code from PIKO_ERRORS. */
 export type PikoErrorCode = keyof typeof PIKO_ERRORS
 
-/** An error of the SDK: `code` says what happened, and `cause` why. */
+/** An error thrown by the SDK. `code` identifies what happened, and `cause` gives the reason. */
 export class PikoError extends CodedError<PikoErrorCode> {
   override readonly name = 'PikoError'
   /** The HTTP status of the server's or the proxy's response, if there was one. */
   readonly status: number | undefined
 
-  /** Default of `message`: the text of the code. */
+  /** `message` defaults to the code's message in PIKO_ERRORS. */
   constructor(
     code: PikoErrorCode,
     message?: string,
@@ -66,7 +68,7 @@ export class PikoError extends CodedError<PikoErrorCode> {
     this.status = status
   }
 
-  /** Whether the same call can succeed later, with nothing changed on this side. */
+  /** Whether the same call may succeed later without any change by the caller. */
   get retryable(): boolean {
     return PIKO_ERRORS[this.code].retryable
   }

@@ -9,11 +9,11 @@ test.each([
   ['http://a:1/behind/lb', 'e', 'ws://a:1/behind/lb/piko/v1/upstream/e'],
   ['http://a:1/behind/lb/', 'e', 'ws://a:1/behind/lb/piko/v1/upstream/e'],
   ['http://a:1', 'a/b ?#ü', 'ws://a:1/piko/v1/upstream/a%2Fb%20%3F%23%C3%BC'],
-])('listenerUrl: at %s, a listener of %s connects to %s', (server, endpointId, expected) => {
+])('listenerUrl: for server %s and endpoint %s, returns %s', (server, endpointId, expected) => {
   expect(listenerUrl(server, endpointId).href).toBe(expected)
 })
 
-test('dialUrl: leads to the route for TCP', () => {
+test('dialUrl: returns the TCP route', () => {
   expect(dialUrl('https://piko.example/lb', 'a b').href).toBe(
     'wss://piko.example/lb/_piko/v1/tcp/a%20b',
   )
@@ -29,11 +29,11 @@ test.each([
   ['http://piko:8001/a@b', 'http://piko:8001/a@b'],
   ['https://me:secret@piko', 'https://piko'],
   ['https://me:s@cret@piko/x', 'https://piko/x'],
-])('shownUrl: shows %s as %s', (url, expected) => {
+])('redactUrl: turns %s into %s', (url, expected) => {
   expect(shownUrl(url)).toBe(expected)
 })
 
-test('parseProxyUrl: accepts http and https URLs, and shows no other text in its error', () => {
+test('parseProxyUrl: accepts http and https URLs, and keeps invalid input out of its error', () => {
   expect(parseProxyUrl('http://me:secret@proxy:3128').host).toBe('proxy:3128')
   for (const text of ['socks5://me:secret@proxy', 'me:secret@proxy:3128', '']) {
     expect(() => parseProxyUrl(text)).toThrow(

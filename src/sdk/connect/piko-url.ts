@@ -3,30 +3,32 @@ import { maskUrl } from '../../std/mask-url.ts'
 import { PikoError } from './piko-error.ts'
 
 /**
- * The URL to which a listener of `endpointId` connects: its route, after the path of `serverUrl`.
- * Throws a PikoError when `serverUrl` is not an http(s) or ws(s) URL.
+ * Builds the URL that a listener for `endpointId` connects to, by appending the route to the path
+ * of `serverUrl`. Throws a PikoError if `serverUrl` is not an http(s) or ws(s) URL.
  */
 export function listenerUrl(serverUrl: string, endpointId: string): URL {
   return routeUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
 }
 
-/** The URL of TCP connections to `endpointId` at a proxy port; throws like `listenerUrl`. */
+/** Builds the proxy port URL for TCP connections to `endpointId`. Throws like `listenerUrl`. */
 export function dialUrl(serverUrl: string, endpointId: string): URL {
   return routeUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
 }
 
-/** The URL at which an agent enrolls and gets its tokens; throws like `listenerUrl`. */
+/** Builds the URL at which an agent enrolls and obtains tokens. Throws like `listenerUrl`. */
 export function enrollmentUrl(serverUrl: string): URL {
   return new URL(routeUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
 }
 
-/** A URL for logs: without a name, a password and a query. */
+/** Strips the user name, password and query string from a URL, for logging. */
 export function shownUrl(url: string): string {
   const shown = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
   return shown.replace(/(?<=\/\/)[^/]*@/, '')
 }
 
-/** The URL of an HTTP proxy. Throws a PikoError without the URL, which may contain a password. */
+/**
+ * Parses an HTTP proxy URL. The PikoError it throws omits the URL, which may contain a password.
+ */
 export function parseProxyUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url

@@ -2,15 +2,15 @@ import { portOfError, portWithDefault, type PortName } from '../../net/http/port
 import type { DialError } from '../../net/outbound/dial-error.ts'
 
 /**
- * Explains a refusal by another port of a node than the one that `url` should lead to. Undefined
- * when the response does not come from another port.
+ * Explains a rejection that came from a different Piko port than `url` should point to. Returns
+ * undefined if the port was not the problem.
  */
 export function explainWrongPort(
   answer: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
   url: URL,
 ): string | undefined {
   const wanted: PortName = url.pathname.includes('/piko/v1/') ? 'upstream' : 'proxy'
-  // Only the upstream port names its node; a 404 there means that it does not know the route.
+  // Only the upstream port sends a node ID. A 404 from it means that it does not have the route.
   const met =
     portOfError(answer) ?? (answer.isFromNode && answer.status === 404 ? 'upstream' : undefined)
   if (met === undefined || met === wanted) return undefined

@@ -17,17 +17,17 @@ import { isObject, jsonOf } from '../../std/shape.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /**
- * The folder of an enrolled agent, which is all that it needs:
+ * The files in an enrolled agent's state directory, which hold all of its state:
  *
  *     agent.key        its private key
- *     agent.name       the name under which the cluster last knew that key
- *     agent.receipt    what the cluster granted to that key, in case it forgets
+ *     agent.name       the name that the cluster last had for that key
+ *     agent.receipt    proof of what the cluster granted to that key, in case the cluster loses it
  */
 const KEY_FILE = 'agent.key'
 const NAME_FILE = 'agent.name'
 const RECEIPT_FILE = 'agent.receipt'
 
-/** Nodes write less. A longer receipt is damaged, and might not fit in a request. */
+/** Nodes issue smaller receipts. A larger one is corrupt and might not fit in a request. */
 const RECEIPT_BYTES_MAX = 8_192
 
 export function hasIdentityKey(stateDir: string): boolean {
@@ -35,8 +35,8 @@ export function hasIdentityKey(stateDir: string): boolean {
 }
 
 /**
- * The private key of an agent, for Ed25519. It is on the disk before any node hears of it, so an
- * enrollment is never lost. Throws a PikoError.
+ * Loads or creates the agent's Ed25519 private key. A new key is persisted before it is sent to any
+ * node, so an enrollment is never lost. Throws a PikoError.
  */
 export function identityKey(stateDir: string, mayCreate: boolean): KeyObject {
   const path = join(stateDir, KEY_FILE)
@@ -55,7 +55,7 @@ export function identityKey(stateDir: string, mayCreate: boolean): KeyObject {
   }
 }
 
-/** Undefined if the folder has no name, or a damaged one. */
+/** Returns the stored agent name, or undefined if it is missing or corrupt. */
 export function keptName(stateDir: string): string | undefined {
   try {
     const name = readFileSync(join(stateDir, NAME_FILE), 'utf8').trim()
@@ -65,12 +65,17 @@ export function keptName(stateDir: string): string | undefined {
   }
 }
 
-/** Never throws: the folder may be read-only, and nodes tell an agent the name of its key. */
+/**
+ * Stores the agent name. Never throws: the directory may be read-only, and nodes can supply the
+ * name.
+ */
 export function keepName(stateDir: string, name: string): void {
   if (keptName(stateDir) !== name) keepLine(join(stateDir, NAME_FILE), name)
 }
 
-/** Undefined if the folder has no receipt, or a damaged one. Only nodes read its members. */
+/**
+ * Returns the stored receipt, or undefined if it is missing or corrupt. It is opaque to the agent.
+ */
 export function keptReceipt(stateDir: string): object | undefined {
   try {
     const bytes = readFileSync(join(stateDir, RECEIPT_FILE))
@@ -81,7 +86,7 @@ export function keptReceipt(stateDir: string): object | undefined {
   }
 }
 
-/** Never throws, like `keepName`. */
+/** Stores the receipt. Never throws, like `saveName`. */
 export function keepReceipt(stateDir: string, receipt: object): void {
   const text = JSON.stringify(receipt)
   if (JSON.stringify(keptReceipt(stateDir)) !== text) keepLine(join(stateDir, RECEIPT_FILE), text)
@@ -91,27 +96,29 @@ function keepLine(path: string, line: string): void {
   try {
     withDraft(path, `${line}\n`, (draft) => renameSync(draft, path))
   } catch {
-    // The next token brings the next attempt.
+    // The write is retried with the next token.
   }
 }
 
-/** The file appears whole or not at all. Of two processes, the first one's stays. */
+/** Creates the key file atomically. If two processes race, the first one wins. */
 function createKey(path: string): void {
   const { privateKey } = generateKeyPairSync('ed25519')
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-  // A receipt that is left would say that the new key pair was enrolled before.
+  // A leftover receipt would make the new key pair look previously enrolled.
   rmSync(join(dirname(path), RECEIPT_FILE), { force: true })
   withDraft(path, privateKey.export({ type: 'pkcs8', format: 'pem' }), (draft) => {
     try {
       linkSync(draft, path)
     } catch {
-      // Some file systems have no links.
+      // Some file systems do not support hard links.
       if (!existsSync(path)) renameSync(draft, path)
     }
   })
 }
 
-/** Writes the content to a file beside `path`, which `publish` puts in its place. */
+/**
+ * Writes and fsyncs a temporary file next to `path`, then calls `publish` to move it into place.
+ */
 function withDraft(path: string, content: string | Buffer, publish: (draft: string) => void): void {
   const draft = `${path}.${randomUUID()}`
   try {

@@ -9,15 +9,17 @@ import { connectError } from '../connect/connect-error.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 export interface NodeQuestion<Answer> extends RouteTarget {
-  /** Without it, the request is a GET. */
+  /** The JSON body to POST. If omitted, the request is a GET. */
   readonly body?: object
-  /** Undefined for JSON that is not the answer. */
+  /** Parses the response. Returns undefined if the JSON has the wrong shape. */
   readonly parse: (json: unknown) => Answer | undefined
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }
 
-/** One request of the exchange in protocol/enrollment.ts. Rejects with a PikoError. */
+/**
+ * Makes one request of the enrollment protocol (protocol/enrollment.ts). Rejects with a PikoError.
+ */
 export async function askNode<Answer>(question: NodeQuestion<Answer>): Promise<Answer> {
   const { url, body, parse, timeoutMs, signal: stopped } = question
   const late = AbortSignal.timeout(timeoutMs)

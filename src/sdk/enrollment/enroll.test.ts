@@ -10,7 +10,7 @@ function folder(): string {
   return path
 }
 
-test('enroll: writes the key before any request, for its owner only, and keeps it', () => {
+test('enroll: writes the key with owner-only permissions before any request, and reuses it', () => {
   const stateDir = join(folder(), 'new')
   const path = join(stateDir, 'agent.key')
   enroll({ stateDir, name: 'pump-1', joinKey: 'key' })
@@ -20,7 +20,7 @@ test('enroll: writes the key before any request, for its owner only, and keeps i
   expect([readdirSync(stateDir), readFileSync(path, 'utf8')]).toEqual([['agent.key'], pem])
 })
 
-test('enroll: refuses what cannot work, and never replaces a damaged key', () => {
+test('enroll: rejects invalid options and never overwrites a corrupt key', () => {
   const stateDir = folder()
   const given = { stateDir, name: 'pump-1', joinKey: 'key' }
   expect(() => enroll({ ...given, joinKey: '' })).toThrow('enroll with a join key first')

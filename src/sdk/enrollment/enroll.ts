@@ -3,25 +3,26 @@ import { connectTarget } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { EnrolledAgent } from './enrolled-agent.ts'
 
-/** Options of `enroll`. `url` is the upstream port. */
+/** Options for `enroll`. `url` must point to the upstream port. */
 export interface EnrollOptions extends Omit<ConnectOptions, 'token' | 'tenantId' | 'logger'> {
-  /** The folder that keeps the key and the name of this program. It has to outlast restarts. */
+  /** The directory that stores this application's key and name. It must persist across restarts. */
   readonly stateDir: string
-  /** Needed until the program has enrolled. Default: the environment variable PIKO_JOIN_KEY. */
+  /** The join key, needed only until enrolled. Default: the PIKO_JOIN_KEY environment variable. */
   readonly joinKey?: string | undefined
-  /** The name to enroll under. Default: the one in `stateDir`, else that of the host. */
+  /** The name to enroll under. Default: the name stored in `stateDir`, or else the host name. */
   readonly name?: string | undefined
 }
 
 /**
- * Makes the `token` for the listeners of a program that enrolls with a join key:
- * `listen('pump-17', { token: enroll({ name: 'pump-17', joinKey, stateDir }) })`. It reads or makes
- * the key pair at once, and throws a PikoError when it cannot. The first listener enrolls it.
+ * Returns a `token` for the listeners of an application that enrolls with a join key:
+ * `listen('pump-17', { token: enroll({ name: 'pump-17', joinKey, stateDir }) })`. Loads or
+ * generates the key pair immediately, and throws a PikoError if that fails. Enrollment itself
+ * happens when the first listener connects.
  */
 export function enroll(options: EnrollOptions): Enrollment {
   const { stateDir, joinKey = process.env['PIKO_JOIN_KEY'] ?? '', name = '', signal } = options
   if (typeof stateDir !== 'string' || stateDir === '') {
-    throw new PikoError('invalid-option', 'stateDir: must be the path of a folder')
+    throw new PikoError('invalid-option', 'stateDir: must be the path of a directory')
   }
   const target = connectTarget('enroll', options, 'http://localhost:8001')
   const given = joinKey.trim()

@@ -17,21 +17,23 @@ import { defaultAgentName, machineId } from './machine.ts'
 export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'tenantId'> {
   readonly url: string
   readonly stateDir: string
-  /** '' for the name that it enrolled under; at first that of the host. */
+  /** The agent's name. If empty, uses the stored name, or the host name on first enrollment. */
   readonly name: string
-  /** Called for each request; '' without one. */
+  /** Returns the join key, or '' if there is none. Called for each request. */
   readonly joinKey: () => string
   readonly signal?: AbortSignal | undefined
-  /** For `piko doctor`: it writes nothing, and sends no receipt and no id of its machine. */
+  /** Read-only mode for `piko doctor`: writes no files, and sends no receipt or machine ID. */
   readonly isProbe?: boolean
 }
 
-/** A token is shared for this part of its life. Nodes ask for the next one after 40 %. */
+/** A token is cached for this fraction of its lifetime. Nodes request a new one after 40%. */
 const SHARED_PART = 1 / 3
-/** The listeners of a program share a failure for so long, too. */
+/** How long a failure is cached and shared between the process's listeners. */
 const PAUSE_MS = 1_000
 
-/** What is left in the file of a join key after `shred` may not even fit in a request. */
+/**
+ * Filters out the garbage that `shred` leaves in a join key file, which may not fit in a request.
+ */
 const JOIN_KEY = /^.{1,1024}$/
 
 const parseChallenge = shaped({ challenge: 'text' })
@@ -39,11 +41,11 @@ const parseToken = shaped({ token: 'text', expires_in: 'integer', receipt: 'obje
 
 interface HeldToken {
   readonly token: string
-  /** The part of its life that is over. */
+  /** Returns the fraction of the token's lifetime that has elapsed. */
   readonly spent: () => number
 }
 
-/** The key pair of an agent, and the one token that all its listeners use. */
+/** Holds an enrolled agent's key pair and the token that all of its listeners share. */
 export class EnrolledAgent {
   readonly enrollment: Enrollment = Object.assign(async () => this.token(), {
     renewed: async () => this.renewed(),
@@ -57,7 +59,7 @@ export class EnrolledAgent {
   private held: HeldToken | undefined
   private asking: Promise<string> | undefined
 
-  /** Reads or makes the key pair. Throws a PikoError. */
+  /** Loads or generates the key pair. Throws a PikoError. */
   constructor(options: EnrolledAgentOptions) {
     this.options = options
     this.url = enrollmentUrl(options.url)
@@ -70,7 +72,7 @@ export class EnrolledAgent {
     this.machine = options.isProbe === true ? '' : machineId(options.stateDir)
   }
 
-  /** The token that listeners got last; '' without one. */
+  /** The token most recently given to listeners, or '' if there is none. */
   get lastToken(): string {
     return this.held?.token ?? ''
   }
@@ -111,15 +113,15 @@ export class EnrolledAgent {
   }
 
   /**
-   * Asks again if the node knows the key pair under another name. That happens when the host was
-   * renamed before the folder had the name. A name that the settings give is never overruled.
+   * Retries under the enrolled name if the node knows the key pair by a different one. That happens
+   * if the host was renamed before the name was stored. A name set explicitly is never overridden.
    */
   private async underOwnName(error: unknown): Promise<HeldToken> {
     if (!(error instanceof PikoError) || error.status !== 409) throw error
     const name = enrolledNameIn(error.message)
     if (name === undefined) throw error
     if (this.options.name !== '') {
-      const advice = `give that name or none, or another folder for ${this.name}`
+      const advice = `use that name or none, or use another directory for ${this.name}`
       throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
     }
     this.name = name
@@ -155,7 +157,7 @@ export class EnrolledAgent {
       keepName(stateDir, name)
       if (receipt !== undefined) keepReceipt(stateDir, receipt)
     }
-    // The steady clock stops while the machine sleeps, and the date may be set back.
+    // Use both clocks: the monotonic clock stops during sleep, and the wall clock can be set back.
     const ageMs = () => Math.max(performance.now() - steadyMs, Date.now() - dateMs)
     return { token, spent: () => ageMs() / (lifetimeS * 1_000) }
   }

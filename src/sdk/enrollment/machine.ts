@@ -2,15 +2,15 @@ import { createHash } from 'node:crypto'
 import { readFileSync, realpathSync } from 'node:fs'
 import { hostname } from 'node:os'
 
-/** The name of an agent that was given none: the first label of the host's name. */
+/** Returns the default agent name: the first label of the host name. */
 export function defaultAgentName(): string {
   return hostname().replace(/\..*/, '').toLowerCase()
 }
 
 /**
- * Tells machines apart that run at the same time. Copies of one image have the same name and the
- * same machine id, but on Linux each boot has an id of its own. The second part tells a copy of the
- * folder on this machine from another program that uses the same folder.
+ * Returns an ID that distinguishes machines running at the same time. Clones of an image share a
+ * host name and machine-id, but on Linux each boot has its own ID. The second part distinguishes a
+ * copy of the state directory on this machine from another process that uses the same directory.
  */
 export function machineId(stateDir: string): string {
   return `${digest(`${hostname()} ${bootId()}`)}--${digest(realpathSync(stateDir))}`

@@ -8,28 +8,33 @@ import {
 } from '../../protocol/header-fields.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
-/** How many dials avoid a node that is stopping; it may be the only reachable one. */
+/**
+ * How many dials avoid a node that is shutting down. Limited, as it may be the only reachable one.
+ */
 const AVOIDED_DIALS = 3
 
-/** The header fields that the dials of one tunnel send to the node. */
+/** Builds the handshake headers for each of a tunnel's dials. */
 export class DialFields {
   private readonly options: ListenerTunnelOptions
-  /** The node that is stopping, and how many dials still avoid it. */
+  /** The node that is shutting down, and how many more dials should avoid it. */
   private stoppingNode = { node: '', dials: 0 }
-  /** The next tunnel replaces one that its node asked the listener to leave. */
+  /** True if the next tunnel replaces one that a node asked the listener to leave. */
   isMoving = false
 
   constructor(options: ListenerTunnelOptions) {
     this.options = options
   }
 
-  /** The node has asked the listener to leave. */
+  /** Records that a node has asked the listener to reconnect elsewhere. */
   moveFrom(node: string): void {
     this.stoppingNode = { node, dials: AVOIDED_DIALS }
     this.isMoving = true
   }
 
-  /** `heldCount`: the tunnels that it holds, if it takes one more to the node of a sibling. */
+  /**
+   * Returns the next dial's headers. Pass `heldCount`, the number of extra tunnels already held, to
+   * deliberately accept another one to a sibling tunnel's node.
+   */
   next(heldCount: number | undefined): Record<string, string> {
     const { announcement, hosts = [], wantsNodes, siblings } = this.options
     const avoided = this.avoided(heldCount === undefined ? (siblings?.() ?? []) : [])
@@ -40,12 +45,12 @@ export class DialFields {
       ...(this.isMoving && { [MOVES_FIELD]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_FIELD]: hosts.join(', ') }),
       ...announcement,
-      // Tells nodes that do not read the announcement that this listener moves first.
+      // Announces `moves-first` to nodes that do not read the announcement header.
       [CLIENT_FIELD]: 'js',
     }
   }
 
-  /** Nodes that this dial avoids: a node that finds its name responds 503. */
+  /** Returns the nodes that this dial avoids. A listed node responds 503. */
   private avoided(siblings: readonly string[]): readonly string[] {
     const { node, dials } = this.stoppingNode
     this.stoppingNode.dials = Math.max(0, dials - 1)

@@ -7,10 +7,10 @@ afterEach(() => void vi.useRealTimers())
 
 const ORIGIN = 'http://piko:8001'
 
-/** A queue whose places are all taken. */
+/** A dial queue with all slots in use. */
 class FullQueue {
   readonly queue = new DialQueue()
-  /** Tunnels that have dialled since it is full. */
+  /** The tunnels that have dialled since the queue filled up. */
   readonly dialled: string[] = []
   private readonly ends: ((hasReachedNode: boolean) => void)[] = []
 
@@ -29,14 +29,14 @@ class FullQueue {
     return tunnel
   }
 
-  /** Ends the oldest dials. */
+  /** Completes the oldest dials. */
   async end(count: number, hasReachedNode = true): Promise<void> {
     for (const end of this.ends.splice(0, count)) end(hasReachedNode)
     await vi.advanceTimersByTimeAsync(0)
   }
 }
 
-test('DialQueue: a dial beyond the limit waits for the end of another one', async () => {
+test('DialQueue: a dial over the limit waits until another one finishes', async () => {
   const full = new FullQueue()
   for (const name of ['a', 'b']) full.add(name, true)
   expect(full.dialled).toEqual([])
@@ -44,7 +44,7 @@ test('DialQueue: a dial beyond the limit waits for the end of another one', asyn
   expect(full.dialled).toEqual(['a'])
 })
 
-test('DialQueue: first tunnels go before further ones, also one that became first', async () => {
+test('DialQueue: first tunnels dial before additional ones, including one promoted while queued', async () => {
   const full = new FullQueue()
   full.add('further', false)
   const bereft = full.add('bereft', false)
@@ -54,14 +54,14 @@ test('DialQueue: first tunnels go before further ones, also one that became firs
   expect(full.dialled).toEqual(['first', 'bereft', 'further'])
 })
 
-test('DialQueue: a tunnel that was closed does not dial', async () => {
+test('DialQueue: a tunnel removed from the queue does not dial', async () => {
   const full = new FullQueue()
   full.queue.delete(ORIGIN, full.add('closed', true))
   await full.end(DIALS_MAX)
   expect(full.dialled).toEqual([])
 })
 
-test('DialQueue: a dial that hangs gives up its place, once', async () => {
+test('DialQueue: a hung dial releases its slot exactly once', async () => {
   const full = new FullQueue()
   for (let i = 0; i <= DIALS_MAX; i++) full.add('late', true)
   await vi.advanceTimersByTimeAsync(PLACE_MS - 1)
@@ -71,13 +71,13 @@ test('DialQueue: a dial that hangs gives up its place, once', async () => {
   expect(full.dialled).toHaveLength(DIALS_MAX)
 })
 
-test('DialQueue: the dials to one server do not hold up those to another', () => {
+test('DialQueue: dials to one server do not delay dials to another', () => {
   const full = new FullQueue()
   full.add('elsewhere', false, 'http://other:8001')
   expect(full.dialled).toEqual(['elsewhere'])
 })
 
-test('DialQueue: a pause holds back further tunnels only', async () => {
+test('DialQueue: a pause delays only additional tunnels', async () => {
   const full = new FullQueue()
   full.queue.pauseFurther(ORIGIN, 1_000)
   await full.end(DIALS_MAX)
@@ -90,7 +90,7 @@ test('DialQueue: a pause holds back further tunnels only', async () => {
   expect(full.dialled).toEqual(['first', 'further'])
 })
 
-test('DialQueue: many dials that wait are strain', () => {
+test('DialQueue: a long queue signals overload', () => {
   const full = new FullQueue()
   for (let i = 1; i < DIALS_MAX; i++) full.add('waits', true)
   expect(full.queue.strain.level(performance.now())).toBe(0)
@@ -98,7 +98,7 @@ test('DialQueue: many dials that wait are strain', () => {
   expect(full.queue.strain.level(performance.now())).toBe(1)
 })
 
-test('DialQueue: dials that reach no node keep their places, until one does', async () => {
+test('DialQueue: dials that reach no node keep their slots until another dial reaches one', async () => {
   const full = new FullQueue()
   for (let i = 0; i < DIALS_MAX * 3; i++) full.add('waits', true)
   await full.end(DIALS_MAX, false)

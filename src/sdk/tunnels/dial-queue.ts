@@ -1,58 +1,62 @@
 import { Strain } from '../../yamux/strain.ts'
 
-/** Dials in flight to one server. More would only wait there, until their time is over. */
+/** Maximum concurrent dials per server. Any more would only queue at the server and time out. */
 export const DIALS_MAX = 64
 
-/** A dial that takes longer gives up its place, so that a node that hangs does not stop all. */
+/** A dial that takes longer releases its slot, so that one hung node does not block all dials. */
 export const PLACE_MS = 2_000
 
-/** A tunnel that waits for its turn to dial. */
+/** A tunnel that is queued for a dial slot. */
 export interface QueuedDial {
-  /** Dials. Resolves with false if the dial failed without reaching a node; never rejects. */
+  /** Dials. Resolves with false if the dial failed without reaching a node. Never rejects. */
   dial(): Promise<boolean>
 }
 
-/** The dials to one server. */
+/** The dial queue for one server. */
 interface Lane {
-  /** Tunnels of listeners without an open one, and of the others; the oldest first. */
+  /** FIFO queues: `first` for listeners with no open tunnel, `additional` for the rest. */
   readonly first: Set<QueuedDial>
-  readonly further: Set<QueuedDial>
+  readonly additional: Set<QueuedDial>
   inFlight: number
-  /** Dials that reached no node keep their places, until PLACE_MS or until another one does. */
+  /**
+   * Releases the slots of dials that reached no node, held until SLOT_TIMEOUT_MS or until one does.
+   */
   readonly failed: Set<() => void>
-  /** Runs while further tunnels are held back. */
+  /** Set while additional tunnels are paused. */
   pause: NodeJS.Timeout | undefined
 }
 
 /**
- * Lets the tunnels of a program dial a few at a time. Thousands at once would keep the program too
- * busy for the tunnels that it has, and nodes would answer dials that were given up long before.
+ * Limits how many of a process's tunnels dial at once. Thousands of concurrent dials would starve
+ * the existing tunnels, and nodes would be answering dials that had long since timed out.
  *
- *     first tunnels ────┐
- *                       ├──▶ DIALS_MAX in flight, for each server
- *     further tunnels ──┘    these only when no first one waits, and no node has asked for a pause
+ *     first tunnels ───────┐
+ *                          ├──▶ DIALS_MAX in flight per server
+ *     additional tunnels ──┘    only if no first tunnel is queued and no node has asked for a pause
  */
 export class DialQueue {
-  /** For the keep-alive of the program's tunnels; noted while many dials wait. */
+  /** Tells the tunnels' keep-alives that the process is overloaded, while many dials are queued. */
   readonly strain = new Strain()
   private readonly lanes = new Map<string, Lane>()
 
-  /** Lets the tunnel dial, at once if there is room. A tunnel that waits already is moved. */
+  /**
+   * Queues a tunnel, which dials immediately if a slot is free. A queued tunnel may change queues.
+   */
   add(origin: string, tunnel: QueuedDial, isFirst: boolean): void {
     const lane = this.laneOf(origin)
-    lane[isFirst ? 'further' : 'first'].delete(tunnel)
-    lane[isFirst ? 'first' : 'further'].add(tunnel)
+    lane[isFirst ? 'additional' : 'first'].delete(tunnel)
+    lane[isFirst ? 'first' : 'additional'].add(tunnel)
     this.advance(origin, lane)
   }
 
-  /** The tunnel does not wait any more. */
+  /** Removes a tunnel from the queue. */
   delete(origin: string, tunnel: QueuedDial): void {
     const lane = this.lanes.get(origin)
     lane?.first.delete(tunnel)
-    lane?.further.delete(tunnel)
+    lane?.additional.delete(tunnel)
   }
 
-  /** A node is busy: only first tunnels dial for this time. A pause that runs is not extended. */
+  /** Pauses additional tunnels because a node is busy. Does not extend a pause in progress. */
   pauseFurther(origin: string, pauseMs: number): void {
     const lane = this.laneOf(origin)
     lane.pause ??= setTimeout(() => {
@@ -66,7 +70,7 @@ export class DialQueue {
     if (known !== undefined) return known
     const lane: Lane = {
       first: new Set(),
-      further: new Set(),
+      additional: new Set(),
       inFlight: 0,
       failed: new Set(),
       pause: undefined,
@@ -77,13 +81,13 @@ export class DialQueue {
 
   private advance(origin: string, lane: Lane): void {
     while (lane.inFlight < DIALS_MAX) {
-      const waiting = lane.first.size > 0 || lane.pause !== undefined ? lane.first : lane.further
+      const waiting = lane.first.size > 0 || lane.pause !== undefined ? lane.first : lane.additional
       const [tunnel] = waiting
       if (tunnel === undefined) break
       waiting.delete(tunnel)
       this.begin(origin, lane, tunnel)
     }
-    if (lane.first.size + lane.further.size >= DIALS_MAX) this.strain.note(performance.now())
+    if (lane.first.size + lane.additional.size >= DIALS_MAX) this.strain.note(performance.now())
     if (lane.inFlight === 0 && lane.pause === undefined) this.lanes.delete(origin)
   }
 

@@ -4,23 +4,23 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
-/** How often the log repeats why a tunnel cannot be opened. */
+/** Minimum interval between warnings with the same disconnect reason. */
 const SAME_REASON_MS = 60_000
 
 export interface Disconnect {
   readonly reason: PikoError
   readonly retryMs: number
-  /** Whether the disconnect is part of normal operation, and so never worth a warning. */
+  /** True if the disconnect is expected, and so never logged as a warning. */
   readonly isNormal: boolean
-  /** Further fields: what the operator can do about it. */
+  /** Extra log fields that tell the operator how to fix the problem. */
   readonly advice?: Readonly<Record<string, string>> | undefined
 }
 
-/** Logs why a tunnel is down: a new reason as a warning, a repeated one at level debug. */
+/** Logs why a tunnel is down: a new reason as a warning, and repeats at debug level. */
 export class DisconnectLog {
   private readonly logger: ClientLogger | undefined
   private readonly about: Readonly<Record<string, string>>
-  /** The reason that was logged last. */
+  /** Remembers the most recently logged reason. */
   private readonly lastReason = new RepeatFilter(SAME_REASON_MS, 1)
 
   constructor(logger: ClientLogger | undefined, about: Readonly<Record<string, string>>) {
@@ -28,12 +28,12 @@ export class DisconnectLog {
     this.about = about
   }
 
-  /** The tunnel is open again: every reason is new. */
+  /** Called when the tunnel reconnects, so that the next reason is logged as new. */
   reset(): void {
     this.lastReason.clear()
   }
 
-  /** The lost tunnel keeps its streams. */
+  /** Logs that an unresponsive tunnel is keeping its streams open. */
   silent(streams: number): void {
     this.logger?.info('silent tunnel keeps its streams', { ...this.about, streams })
   }
@@ -42,7 +42,7 @@ export class DisconnectLog {
     this.logger?.info('silent tunnel responds again', this.about)
   }
 
-  /** The tunnel has ended before it responded again. */
+  /** Logs that an unresponsive tunnel closed without recovering. */
   gaveUp(error: Error): void {
     this.logger?.warn('silent tunnel ended', { ...this.about, reason: describeError(error) })
   }

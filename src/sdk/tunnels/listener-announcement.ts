@@ -6,7 +6,7 @@ import { DEFAULT_SHARE, type ListenerShare } from '../../protocol/listener-share
 import type { AgentFeature } from '../../protocol/features.ts'
 import { VERSION } from '../../std/version.ts'
 
-/** The features of every tunnel of this project. */
+/** The features that every tunnel announces. */
 const TUNNEL_FEATURES: readonly AgentFeature[] = [
   'moves-first',
   'ends-in-order',
@@ -16,29 +16,31 @@ const TUNNEL_FEATURES: readonly AgentFeature[] = [
 ]
 
 export interface AnnouncementOptions {
-  /** As newListenerId makes them. Default: a new one. */
+  /** An ID from `newListenerId`. Default: a new one. */
   readonly listenerId?: string | undefined
-  /** The features of the program, in addition to those of every tunnel. */
+  /** Features to announce in addition to TUNNEL_FEATURES. */
   readonly features?: readonly AgentFeature[] | undefined
-  /** Default: the name of the host. */
+  /** Default: the host name. */
   readonly name?: string | undefined
   readonly labels?: ReadonlyMap<string, string>
   /** Default: none. */
   readonly affinity?: AffinityMode | undefined
-  /** Default: the same part of the requests as other listeners have. */
+  /** Weight and priority. Default: DEFAULT_BALANCING. */
   readonly share?: ListenerShare | undefined
-  /** How long the listener waits for a response of its service. */
+  /** The listener's timeout for its service's response. */
   readonly timeoutMs?: number | undefined
-  /** That of its tunnels. With 0, nodes keep no streams for it either. */
+  /** The tunnels' outage timeout. With 0, nodes do not keep streams during an outage either. */
   readonly outageTimeoutMs?: number | undefined
 }
 
-/** Names a listener to the nodes, for as long as its service keeps its sessions. */
+/**
+ * Generates a listener ID, which should stay the same for as long as the service's sessions last.
+ */
 export function newListenerId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** The announcement of a listener to nodes, as fields of its handshakes. */
+/** Builds the handshake headers that announce a listener to nodes. */
 export function listenerAnnouncement(
   options: AnnouncementOptions = {},
 ): Readonly<Record<string, string>> {

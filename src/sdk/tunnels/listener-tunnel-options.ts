@@ -10,47 +10,47 @@ import type { NodeWait } from './node-wait.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
 export interface ListenerTunnelOptions extends ConnectTarget {
-  /** The server's upstream port, `http://localhost:8001`; its path is kept. */
+  /** URL of the server's upstream port, such as `http://localhost:8001`. Its path is preserved. */
   readonly url: string
   readonly endpointId: string
   readonly runtime: MuxShared
   readonly backoff?: BackoffOptions
-  /** The receive window of one stream, at least 256 KiB, which is the default. */
+  /** Maximum receive window per stream. At least 256 KiB. */
   readonly windowBytesMax?: number
-  /** How long a tunnel whose node does not respond keeps its streams. Default: two minutes. */
+  /** How long a tunnel keeps its streams while its node is unresponsive. Default: two minutes. */
   readonly outageTimeoutMs?: number | undefined
   readonly logger?: ClientLogger | undefined
-  /** The nodes of the listener's other tunnels, which this one avoids. */
+  /** Returns the nodes of the listener's other (sibling) tunnels, which this tunnel avoids. */
   readonly siblings?: () => readonly string[]
   /**
-   * The size of the cluster from which on a node asks the listener to open another tunnel; 0:
-   * never.
+   * Returns the cluster size at which a node should ask the listener to open another tunnel. 0
+   * means never.
    */
   readonly wantsNodes?: () => number
-  /** Shared by the tunnels of a program. */
+  /** Shared by all tunnels in the process. */
   readonly nodeWait?: NodeWait
-  /** Shared by the tunnels of a program. */
+  /** Shared by all tunnels in the process. */
   readonly dials?: DialQueue
-  /** An additional delay before this tunnel is dialled again, so that others come first. */
+  /** Returns an extra reconnect delay, so that other tunnels reconnect first. */
   readonly extraDelayMs?: () => number
-  /** The token comes from a file, which may get a fresh one after the start. */
+  /** Whether the token comes from a file, which may be updated after startup. */
   readonly hasTokenFile?: boolean
-  /** Fields for the log of a refusal: what the operator can do about it. */
+  /** Returns log fields that tell the operator how to fix a rejection. */
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
-  /** Hosts that lead to the endpoint, in the form of parseHostPattern. */
+  /** Custom domains for the endpoint, as returned by parseHostPattern. */
   readonly hosts?: readonly string[] | undefined
-  /** The listener does not serve through a node without this feature; it dials again. */
+  /** A feature that the node must support. Otherwise the tunnel is closed and dialled again. */
   readonly needs?: NodeFeature | undefined
-  /** The listener's announcement to nodes, as fields of the handshake. */
+  /** The handshake headers that announce the listener to nodes. */
   readonly announcement?: Readonly<Record<string, string>>
 }
 
-/** The events of a tunnel. */
+/** Receives a tunnel's events. */
 export interface ListenerTunnelHandler {
   /**
-   * A request or connection arrived: attach a handler to the stream, or reset it, before returning.
-   * `halfCloses`: its client can end each direction separately, which the Go Piko does not
-   * support. `peerAddress`: the other end of the tunnel. `features`: those of its node.
+   * Called when a request or connection arrives. Attach a handler to the stream, or reset it,
+   * before returning. `halfCloses` is true if the client can half-close, which the Go Piko does not
+   * support. `peerAddress` is the tunnel's remote address, and `features` are the node's.
    */
   accepted(
     stream: Stream,
@@ -59,15 +59,16 @@ export interface ListenerTunnelHandler {
     features: Features<NodeFeature>,
   ): void
   connected(): void
-  /** A node has reported the size of the cluster. */
+  /** Called when a node reports the cluster size. */
   clusterSized?(): void
-  /** A node has accepted the handshake. Before `connected`. */
+  /** Called when a node accepts the handshake, before `connected`. */
   answered?(facts: NodeFacts): void
   /**
-   * The tunnel was lost or could not be opened; the next attempt follows after `retryMs`. With the
-   * code `draining` the node only accepts no new requests: open streams continue.
+   * Called when the tunnel is lost or cannot be opened. The next attempt follows after `retryMs`.
+   * With the code `draining`, the node has only stopped sending new requests, and open streams
+   * continue.
    */
   disconnected(reason: PikoError, retryMs: number): void
-  /** The server refused this listener for good. The last call. */
+  /** Called when the server permanently rejects this listener. No further callbacks follow. */
   refused(reason: PikoError): void
 }

@@ -27,16 +27,18 @@ import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
 /**
- *     queued ──its turn──▶ connecting ──opened──▶ connected ──lost──▶ waiting
- *      ▲                       │  └──failed───────────────────────▶   │
- *      │                       └──refused──▶ closed                   │
- *      └──────────────────────── backoff ─────────────────────────────┘
+ * The states of a tunnel:
  *
- * `drain` and `destroy` lead to closed from every state. After a GoAway of the server, and when the
- * session falls silent, the tunnel connects again while the old session finishes its streams.
+ *     queued ──dial slot──▶ connecting ──opened──▶ connected ──lost──▶ waiting
+ *      ▲                        │  └──failed───────────────────────▶   │
+ *      │                        └──refused──▶ closed                   │
+ *      └───────────────────────── backoff ─────────────────────────────┘
+ *
+ * `drain` and `destroy` move to closed from any state. After a GoAway from the server, or when the
+ * node stops responding, the tunnel reconnects while the old session finishes its streams.
  */
 type TunnelState =
-  /** The timer only keeps the process alive. */
+  /** The timer exists only to keep the process alive. */
   | { readonly kind: 'queued'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'connecting'; readonly abort: AbortController }
   | Connected
@@ -51,15 +53,15 @@ interface Connected {
   readonly answer: DialAnswer
 }
 
-/** What the response to one dial has said. The dial fills it in; without a response it is empty. */
+/** What one dial learned from the response. Keeps its defaults if there was no response. */
 interface DialAnswer {
-  /** Of the node that accepted the handshake. */
+  /** Information about the node that accepted the handshake. */
   facts: NodeFacts
-  /** Whether a node responded, and not only a proxy in front of it. */
+  /** Whether the response came from a node rather than a proxy in front of it. */
   isFromNode: boolean
-  /** Whether the listener has to look for another node. */
+  /** Whether the listener must try a different node. */
   isSentElsewhere: boolean
-  /** The delay that it asked for; 0 without one. */
+  /** The delay requested by Retry-After, or 0. */
   retryAfterMs: number
 }
 
@@ -73,21 +75,19 @@ const SESSION_CONFIG = {
 
 const LIMIT_LOG_INTERVAL_MS = 10_000
 
-/** Any long time will do for a timer that does nothing. */
+/** Interval of the no-op timer that keeps the process alive. Any large value works. */
 const ALIVE_MS = 3_600_000
 
-/** How many tunnels to the node of a sibling are held, and serve, during the search for a node. */
+/** Maximum extra tunnels kept open to a sibling tunnel's node while searching for another node. */
 const HELD_MAX = 12
 
 /**
- * After a tunnel was open this long, the delays between dials begin at their minimum again. Nodes
- * drain a tunnel before its token expires, which may be after a second.
+ * The backoff resets once a tunnel has been open this long. Nodes drain a tunnel before its token
+ * expires, which may be after only a second.
  */
 const SETTLED_MS = { draining: 250, lost: 1_000 } as const
 
-/**
- * A listener's tunnel to a node. It reconnects until the program closes it or a node refuses it.
- */
+/** One of a listener's tunnels. Reconnects until it is closed or a node permanently rejects it. */
 export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly options: ListenerTunnelOptions
   private readonly handler: ListenerTunnelHandler
@@ -104,7 +104,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private limitLog: RepeatFilter | undefined
   private keepsAlive = true
 
-  /** Throws a PikoError when the URL is invalid. */
+  /** Throws a PikoError if the URL is invalid. */
   constructor(options: ListenerTunnelOptions, handler: ListenerTunnelHandler) {
     this.options = options
     this.handler = handler
@@ -120,37 +120,37 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return this.state.kind === 'connected'
   }
 
-  /** Whether it waits after a failed dial. */
+  /** True while backing off after a failed dial. */
   get isFailing(): boolean {
     return this.state.kind === 'waiting' && this.state.hasFailed
   }
 
-  /** The id of its node, percent-encoded; undefined with the Go Piko. */
+  /** The percent-encoded ID of the connected node. Undefined with the Go Piko. */
   get node(): string | undefined {
     return this.state.kind === 'connected' ? this.state.answer.facts.node : undefined
   }
 
-  /** The round trip time to its node in milliseconds; undefined before it was measured. */
+  /** The RTT to the node in milliseconds, or undefined until it has been measured. */
   get rttMs(): number | undefined {
     return this.state.kind === 'connected' ? this.state.conn.session.rttMs : undefined
   }
 
-  /** The number of live nodes in the cluster, as a node last reported it. */
+  /** The number of live nodes in the cluster, as last reported by a node. */
   get nodeCount(): number {
     return this.clusterNodes
   }
 
   /**
-   * The features that the node announced; none while disconnected. A new message may be sent only
-   * to a node that announced its feature (ARCHITECTURE.md, Mixed versions).
+   * The features that the node announced, or none while disconnected. Send a new kind of message
+   * only if the node announced its feature (ARCHITECTURE.md, Mixed versions).
    */
   get nodeFeatures(): Features<NodeFeature> {
     return this.state.kind === 'connected' ? this.state.answer.facts.features : NO_FEATURES
   }
 
   /**
-   * Dials within `withinMs` if it waits, since the reason of the wait may be gone. `always`: even
-   * after a failed dial.
+   * Cuts the current backoff short and dials within `withinMs`, because its cause may be gone.
+   * After a failed dial, this applies only if `evenAfterFailure` is set.
    */
   hurry(withinMs: number, always: boolean): void {
     const { state } = this
@@ -160,7 +160,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.wait(Math.round(Math.random() * withinMs), state.hasFailed)
   }
 
-  /** At least 1: a tunnel waits only beside another tunnel. */
+  /** At least 1, because a tunnel waits for a new node only if its listener has another tunnel. */
   get siblingCount(): number {
     return Math.max(1, this.siblings.length)
   }
@@ -175,19 +175,19 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hurry(withinMs, true)
   }
 
-  /** Old sessions finish their streams, and new requests use other tunnels. */
+  /** Lets old sessions finish their streams, while new requests use other tunnels. */
   retireOldSessions(): void {
     this.retired.goAway()
   }
 
-  /** Whether the tunnel keeps the process alive; at first it does. */
+  /** Sets whether the tunnel keeps the process alive, which it does by default. */
   keepAlive(keepsAlive: boolean): void {
     this.keepsAlive = keepsAlive
     if (this.state.kind === 'connected') this.state.transport.keepAlive(keepsAlive)
     if ('timer' in this.state) this.state.timer[keepsAlive ? 'ref' : 'unref']()
   }
 
-  /** Connects, and reconnects until `drain`, `destroy` or a final refusal. */
+  /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
   start(): void {
     this.nodeWait.end(this)
     if (this.state.kind !== 'queued') this.state = { kind: 'queued', timer: this.aliveTimer() }
@@ -204,8 +204,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * Accepts no more streams; open ones continue until `destroy`. Resolves when they are done and
-   * the server has closed the tunnel.
+   * Stops accepting streams. Open streams continue unless `destroy` is called. Resolves once they
+   * are done and the server has closed the tunnel.
    */
   async drain(): Promise<void> {
     if (this.state.kind === 'connected') this.retired.add(this.state.conn)
@@ -213,7 +213,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     await this.retired.drain()
   }
 
-  /** Ends everything at once. */
+  /** Closes the tunnel and all its streams immediately. */
   destroy(): void {
     if (this.state.kind === 'connected') this.retired.add(this.state.conn)
     this.stop()
@@ -253,7 +253,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * Whether to hold a tunnel to the node of a sibling, so that the balancer chooses another node.
+   * Whether to keep an extra tunnel to a sibling's node, to make the load balancer pick another
+   * node.
    */
   private get mayHold(): boolean {
     return this.redial.isStuck && this.retired.heldCount < HELD_MAX
@@ -277,7 +278,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.sentElsewhere(fields[OTHER_NODES_FIELD], answer)
   }
 
-  /** A node refused the tunnel and reported how many other nodes may accept it. */
+  /** Handles a rejection that reports how many other nodes could accept the tunnel. */
   private sentElsewhere(otherNodes: unknown, answer: DialAnswer): void {
     const count = Number(otherNodes)
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
@@ -295,10 +296,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private opened(transport: WebSocketTransport, answer: DialAnswer): void {
-    // Every build of this project sends its node id and supports half-close.
+    // Every build of this project sends its node ID and supports half-close.
     const halfCloses = answer.facts.node !== undefined
     const { features, renewInMs } = answer.facts
-    // A node of this project without the feature has closed a silent tunnel by then.
+    // One of our nodes that lacks the feature will already have closed an unresponsive tunnel.
     const isKept = !halfCloses || features.has('outlasts-outages')
     const ofNode = {
       outageTimeoutMs: isKept ? (this.options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default) : 0,
@@ -339,7 +340,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
     renewal?.schedule(renewInMs)
     this.hasConnected = true
-    // Told here too: behind a balancer by least connections, nodes may never refuse a dial.
+    // Report the cluster size here too: behind a least-connections balancer, no dial may be
+    // rejected.
     this.nodeWait.found(this.clusterNodes)
     if (this.isDuplicate(answer.facts)) return this.searchOn(conn, answer)
     this.retireOldSessions()
@@ -347,21 +349,21 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.fields.isMoving = false
     this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), answer }
     this.log.reset()
-    // One line per listener: its further tunnels matter for debugging only.
+    // Log one info line per listener. Additional tunnels are only of interest for debugging.
     const level = this.siblings.length === 0 ? 'info' : 'debug'
     this.options.logger?.[level]('connected', { ...this.about, ...shownFacts(answer.facts) })
     this.handler.connected()
   }
 
-  /** Whether another tunnel of the listener leads to this node. */
+  /** Returns true if another of the listener's tunnels is connected to this node. */
   private isDuplicate({ node }: NodeFacts): boolean {
     return node !== undefined && this.siblings.includes(node)
   }
 
   /**
-   * Continues the search for another node. If the balancer always chooses this node, the session
-   * stays open and serves: one more connection makes it likelier that the balancer chooses another
-   * node. Otherwise the session finishes its streams and ends.
+   * Continues the search for another node. If the load balancer keeps picking this node, the
+   * session stays open and serves requests, since the extra connection makes it likelier that the
+   * balancer picks another. Otherwise the session finishes its streams and closes.
    */
   private searchOn(conn: MuxConnection, answer: DialAnswer): void {
     if (this.mayHold) this.retired.hold(conn)
@@ -388,9 +390,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * A token function may return a valid token the next time, so a listener that was connected
-   * before retries. For one that never was, a refused token is a mistake in the program, unless
-   * time cures it: the node asks for a retry, or the file of an expired token may be replaced.
+   * Decides whether to give up after a failure. A token function may return a valid token next
+   * time, so a listener that has connected before retries. For one that never connected, a rejected
+   * token is a configuration error, unless waiting can fix it: the node sent Retry-After, or the
+   * token has expired and its file may be replaced.
    */
   private isFinal(reason: PikoError, answer: DialAnswer): boolean {
     const { token, hasTokenFile = false } = this.options
@@ -403,22 +406,23 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * The server sent GoAway: connects to another node while the open streams finish. It does so when
-   * it stops, and when the token ends, which `obstacle` has kept from being renewed.
+   * Handles the server's GoAway by connecting to another node while the open streams finish. The
+   * server sends it when it shuts down, or when the token is about to expire because `renewalError`
+   * prevented its renewal.
    */
   private replace(conn: MuxConnection, obstacle: string | undefined): void {
     const answer = this.answerOf(conn)
     if (answer === undefined) return
     this.retired.add(conn)
     this.fields.moveFrom(answer.facts.node ?? '')
-    // New requests can use the other tunnels at once.
+    // New requests can switch to the other tunnels immediately.
     if (this.siblings.length > 0) conn.retire()
-    const text = obstacle && `the node ends the tunnel, whose token is not renewed: ${obstacle}`
+    const text = obstacle && `the node is closing the tunnel because its token was not renewed: ${obstacle}`
     this.retry(new PikoError('draining', text), answer)
   }
 
   private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
-    // The node counts a tunnel that broke off as lost, not as moved.
+    // The node counts a dropped tunnel as lost, not as moved.
     if (code !== 'peer-go-away') this.fields.isMoving = false
     const answer = this.answerOf(conn)
     if (answer !== undefined)
@@ -427,18 +431,18 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private retry(reason: PikoError, answer: DialAnswer): void {
     const { state } = this
-    // A server that accepts and drops the tunnel must not be dialled in a tight loop.
+    // Avoid a tight dial loop against a server that accepts the tunnel and then drops it.
     const wasConnected = state.kind === 'connected'
     const isDraining = reason.code === 'draining'
     const settledMs = SETTLED_MS[isDraining ? 'draining' : 'lost']
     if (wasConnected && performance.now() - state.openedMs > settledMs) this.redial.settled()
-    // Before `extraDelayMs`, which asks whether a tunnel is connected.
+    // Set the state first, because `extraDelayMs` checks whether any tunnel is connected.
     this.state = { kind: 'closed' }
     const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
     const retryMs = Math.round(Math.max(this.retryDelayMs(answer), answer.retryAfterMs) + extraMs)
     if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
     this.wait(retryMs, !wasConnected && !answer.isSentElsewhere)
-    // The search for another node, and a busy node, are normal while another tunnel is open.
+    // Searching for another node, or meeting a busy one, is expected while another tunnel is open.
     const isNormal = (answer.isSentElsewhere || answer.retryAfterMs > 0) && this.siblings.length > 0
     this.log.write({ reason, retryMs, isNormal, advice: this.options.adviceOn?.(reason) })
     this.handler.disconnected(reason, retryMs)
@@ -468,7 +472,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return { 'endpoint-id': this.options.endpointId, url: shownUrl(this.options.url) }
   }
 
-  /** Undefined unless `conn` is the session of the open tunnel. */
+  /** Returns the dial result if `conn` is the tunnel's current session. */
   private answerOf(conn: MuxConnection): DialAnswer | undefined {
     const { state } = this
     return state.kind === 'connected' && state.conn === conn ? state.answer : undefined

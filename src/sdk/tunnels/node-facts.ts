@@ -14,20 +14,20 @@ import { nodeFeatures } from '../../protocol/node-announcement.ts'
 import { parseNotice } from '../../protocol/node-notice.ts'
 import { parseRenewIn } from '../../protocol/token-renewal.ts'
 
-/** The facts about a node and its cluster in the response to a handshake. */
+/** What a handshake response reports about the node and its cluster. */
 export interface NodeFacts {
-  /** The node's id, percent-encoded; undefined with the Go Piko. */
+  /** The node's percent-encoded ID. Undefined with the Go Piko. */
   readonly node: string | undefined
   /** The number of live nodes in the cluster. */
   readonly clusterNodes: number
   readonly features: Features<NodeFeature>
-  /** A warning for the operator of the listener. */
+  /** A warning for the listener's operator. */
   readonly notice: string | undefined
-  /** The URL at which clients reach the endpoint; undefined when the node does not know it. */
+  /** The URL that clients use to reach the endpoint, or undefined if the node does not know it. */
   readonly publicUrl: string | undefined
   /** The number of other machines that serve the endpoint. */
   readonly otherMachines: number
-  /** When the node wants a fresh token on the tunnel; infinite: never. */
+  /** Time until the node wants a fresh token on the tunnel. Infinite if it never does. */
   readonly renewInMs: number
 }
 
@@ -55,7 +55,7 @@ export function readNodeFacts(fields: IncomingHttpHeaders): NodeFacts {
   }
 }
 
-/** The facts that the log of a listener shows. */
+/** Returns the node details to include in a listener's log. */
 export function shownFacts({ node, publicUrl }: NodeFacts): Readonly<Record<string, string>> {
   return {
     ...(node !== undefined && { node }),
@@ -63,19 +63,19 @@ export function shownFacts({ node, publicUrl }: NodeFacts): Readonly<Record<stri
   }
 }
 
-/** The longest URL that is accepted; longer fields are ignored. */
+/** Longer public URLs are ignored. */
 const URL_CHARACTERS_MAX = 1024
 
-/** Printable ASCII, as URLs are serialized: logs and terminals can show it unchanged. */
+/** Printable ASCII, like any serialized URL, so that it is safe to print in logs and terminals. */
 const PLAIN_URL = /^https?:\/\/[!-~]+$/
 
-/** The URL in a field; undefined if it is missing, malformed or too long. */
+/** Parses `x-piko-public-url`. Returns undefined if it is missing, malformed or too long. */
 function parsePublicUrl(field: unknown): string | undefined {
   if (typeof field !== 'string' || field.length > URL_CHARACTERS_MAX) return undefined
   return PLAIN_URL.test(field) ? field : undefined
 }
 
-/** The number in a field; 0 if it is missing or malformed. */
+/** Parses `x-piko-other-machines`. Returns 0 if it is missing or malformed. */
 function parseOtherMachines(field: unknown): number {
   return typeof field === 'string' && /^\d{1,6}$/.test(field) ? Number(field) : 0
 }

@@ -1,13 +1,13 @@
 import { formatDuration } from '../../std/duration.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 
-/** How long all tunnels lead to one node before the log reports it. */
+/** How long all tunnels must be on one node before a warning is logged. */
 const REPORTED_MS = 10_000
 
 /**
- * Watches whether all tunnels of a listener lead to one node although the cluster has more: then
- * the failure of that node makes the endpoint unreachable. Logs the beginning and the end of a
- * state that lasts.
+ * Detects when all of a listener's tunnels go to one node although the cluster has more, so that a
+ * single node failure would make the endpoint unreachable. Logs when this persists, and when it
+ * ends.
  */
 export class NodeSpread {
   private readonly logger: ClientLogger | undefined
@@ -25,7 +25,7 @@ export class NodeSpread {
     return this.sinceMs !== undefined
   }
 
-  /** `nodes`: those of the tunnels. `nodeCount`: the cluster's. `wanted`: the number of tunnels. */
+  /** Takes the tunnels' nodes, the cluster size and the configured number of tunnels. */
   update(nodes: readonly string[], nodeCount: number, wanted: number): void {
     const isOnOneNode = new Set(nodes).size === 1 && Math.min(nodeCount, wanted) > 1
     if (isOnOneNode === this.isOnOneNode) return

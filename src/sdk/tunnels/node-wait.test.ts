@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import { NodeWait } from './node-wait.ts'
 import type { NodeWaiter } from './node-wait.ts'
 
-/** A tunnel that waits; `told` has the node counts that it was given, 0 if nodes are reachable. */
+/**
+ * A fake waiting tunnel. `told` records each reported node count, or 0 for "nodes are reachable".
+ */
 function waiter(siblingCount = 1): NodeWaiter & { readonly told: number[] } {
   const told: number[] = []
   return {
@@ -18,13 +20,13 @@ test('NodeWait: a single tunnel dials every 1 to 3 s', () => {
   expect(new NodeWait(() => 0.999).begin(waiter())).toBeLessThanOrEqual(3_000)
 })
 
-test('NodeWait: a thousand tunnels dial five times a second in all', () => {
+test('NodeWait: a thousand tunnels together dial five times per second', () => {
   const wait = new NodeWait(() => 0.5)
   const delays = Array.from({ length: 1_000 }, () => wait.begin(waiter()))
   expect(delays.at(-1)).toBe(200_000)
 })
 
-test('NodeWait: each tunnel that still waits learns once that a node joined', () => {
+test('NodeWait: notifies each waiting tunnel once when a node joins', () => {
   const wait = new NodeWait()
   const [staying, gone] = [waiter(), waiter()]
   wait.begin(staying)
@@ -35,7 +37,7 @@ test('NodeWait: each tunnel that still waits learns once that a node joined', ()
   expect([staying.told, gone.told]).toEqual([[2], []])
 })
 
-test('NodeWait: tunnels whose siblings lead to every node continue to wait', () => {
+test('NodeWait: tunnels keep waiting while their siblings cover every node', () => {
   const wait = new NodeWait()
   const [second, third] = [waiter(1), waiter(2)]
   wait.begin(second)
@@ -45,7 +47,7 @@ test('NodeWait: tunnels whose siblings lead to every node continue to wait', () 
   expect([second.told, third.told]).toEqual([[2], [3]])
 })
 
-test('NodeWait: each tunnel that reached no node learns once that another one did', () => {
+test('NodeWait: notifies each failed tunnel once when another tunnel reaches a node', () => {
   const wait = new NodeWait()
   const [failed, gone] = [waiter(), waiter()]
   wait.beginAfterFailure(failed)
@@ -56,7 +58,7 @@ test('NodeWait: each tunnel that reached no node learns once that another one di
   expect([failed.told, gone.told]).toEqual([[0], []])
 })
 
-test('NodeWait: a tunnel that fails again after its early dial waits for all of its delay', () => {
+test('NodeWait: a tunnel that fails again after an early dial waits out its full backoff', () => {
   const wait = new NodeWait()
   const failing = waiter()
   for (let failures = 0; failures < 4; failures++) {

@@ -1,34 +1,36 @@
 import type { Random } from '../../std/prng.ts'
 
-/** A tunnel that waits before it dials again. */
+/** A tunnel that is waiting to dial again. */
 export interface NodeWaiter {
-  /** The number of nodes that the other tunnels of its listener lead to. */
+  /** The number of nodes that the listener's other tunnels are connected to. */
   readonly siblingCount: number
-  /** The cluster has `nodeCount` nodes, more than `siblingCount`: dial within `withinMs`. */
+  /** Called when the cluster has more nodes than `siblingCount`. Dial within `withinMs`. */
   found(nodeCount: number, withinMs: number): void
-  /** Nodes can be reached again: dial within `withinMs`. */
+  /** Called when nodes are reachable again. Dial within `withinMs`. */
   reachable(withinMs: number): void
 }
 
-/** A single tunnel dials at this interval; many tunnels together dial so often per second. */
+/**
+ * A single waiting tunnel dials at this interval. Many together are limited to DIALS_PER_SECOND.
+ */
 const ALONE_MS = 2_000
 const DIALS_PER_SECOND = 5
 
-/** The tunnels that learn something dial spread over HURRY_MS and SPACING_MS for each of them. */
+/** Woken tunnels spread their dials over WAKE_BASE_MS plus SPACING_MS per tunnel. */
 const SPACING_MS = 5
 const HURRY_MS = 200
 
 /**
- * The tunnels of one program that wait, for one of two reasons. What the dial of one tunnel shows,
- * all of them learn:
+ * Coordinates a process's waiting tunnels, so that all of them benefit from what one dial
+ * discovers. A tunnel waits for one of two reasons:
  *
- * - Their listeners have a tunnel to every node. Each dials now and then until a node joins.
- * - They failed to reach a node. Each waits longer after each failure, until one of them succeeds.
+ * - Its listener already has a tunnel to every node. It polls occasionally until a node joins.
+ * - It failed to reach a node. It backs off exponentially until any tunnel succeeds.
  */
 export class NodeWait {
   private readonly waiters = new Set<NodeWaiter>()
   private readonly failed = new Set<NodeWaiter>()
-  /** Waiters that were told to dial early, and have not failed since. */
+  /** Waiters that were woken early and have not failed since. */
   private readonly hurried = new WeakSet<NodeWaiter>()
   private readonly random: Random
 
@@ -36,7 +38,7 @@ export class NodeWait {
     this.random = random
   }
 
-  /** Adds a tunnel without a node to lead to. Returns the delay until its next dial. */
+  /** Adds a tunnel that has no free node to connect to. Returns the delay until its next dial. */
   begin(waiter: NodeWaiter): number {
     this.waiters.add(waiter)
     const intervalMs = Math.max(ALONE_MS, (this.waiters.size * 1_000) / DIALS_PER_SECOND)
@@ -44,8 +46,8 @@ export class NodeWait {
   }
 
   /**
-   * Adds a tunnel that reached no node and waits on its own. Not after an early dial: a tunnel that
-   * fails beside others that do not would be dialled in a loop.
+   * Adds a tunnel that reached no node and is running its own backoff. Skipped after an early dial,
+   * since a tunnel that keeps failing while others succeed would otherwise dial in a loop.
    */
   beginAfterFailure(waiter: NodeWaiter): void {
     if (!this.hurried.delete(waiter)) this.failed.add(waiter)
@@ -56,7 +58,7 @@ export class NodeWait {
     this.failed.delete(waiter)
   }
 
-  /** A node has reported the size of the cluster. The tunnels that waited for this dial soon. */
+  /** Called when a node reports the cluster size. Wakes the tunnels that can now connect. */
   found(nodeCount: number): void {
     const failed = [...this.failed]
     this.failed.clear()

@@ -13,9 +13,9 @@ function search(redial: Redial, count: number): number {
 const DIAL_MS = 20
 
 /**
- * Behind a balancer by least connections, `count` listeners have a tunnel to one node and as many
- * to another, and both nodes have equally many connections. Returns how long it takes until each
- * listener has reached the other node.
+ * Simulates a least-connections load balancer with two nodes. Each node starts with tunnels from
+ * `count` listeners, and so with equal connection counts. Returns how long it takes for every
+ * listener to reach the other node.
  */
 function swapMs(count: number, seed: number): number {
   const random = seededRandom(seed)
@@ -51,12 +51,12 @@ function swapMs(count: number, seed: number): number {
   return nowMs
 }
 
-test('Redial: a tunnel that is sent to another node dials seven times within 3 s', () => {
+test('RedialBackoff: a tunnel searching for another node dials seven times within 3 s', () => {
   expect(search(new Redial(undefined, () => 0.999), 7)).toBeLessThan(3_000)
   expect(search(new Redial(undefined, () => 0), 7)).toBeGreaterThan(500)
 })
 
-test('Redial: a long search dials twice in 2 to 6 s, and in the end twice a minute', () => {
+test('RedialBackoff: a long search slows to two dials every 2 to 6 s, and finally to two a minute', () => {
   const redial = new Redial(undefined, () => 0.5)
   search(redial, 58)
   expect(search(redial, 2)).toBe(4_000)
@@ -66,14 +66,14 @@ test('Redial: a long search dials twice in 2 to 6 s, and in the end twice a minu
 })
 
 test.each([1, 5, 30])(
-  'Redial: %d listeners at each of two nodes all reach the other node in time',
+  'RedialBackoff: %d listeners on each of two nodes all reach the other node in time',
   (count) => {
     const slow = Array.from({ length: 300 }, (_, seed) => ({ seed, ms: swapMs(count, seed) }))
     expect(slow.filter(({ ms }) => ms > 5_000)).toEqual([])
   },
 )
 
-test('Redial: the delays of searches and of failures grow separately', () => {
+test('RedialBackoff: search and failure delays grow independently', () => {
   const redial = new Redial(undefined, () => 0)
   search(redial, 20)
   expect(redial.failedMs()).toBe(100)
@@ -83,7 +83,7 @@ test('Redial: the delays of searches and of failures grow separately', () => {
   expect([redial.failedMs(), search(redial, 2)]).toEqual([100, 130])
 })
 
-test('Redial: tunnels that were lost together do not dial together', () => {
+test('RedialBackoff: jitter spreads out the dials of tunnels that were lost together', () => {
   const delays = [0, 0.5, 0.999].map((random) => {
     const redial = new Redial(undefined, () => random)
     total(() => redial.failedMs(), 5)
@@ -92,7 +92,7 @@ test('Redial: tunnels that were lost together do not dial together', () => {
   expect(delays).toEqual([1_600, 2_520, 3_518])
 })
 
-test('Redial: isStuck is true after two dials, and not forever', () => {
+test('RedialBackoff: isStuck becomes true after two dials, but only for a while', () => {
   const redial = new Redial()
   const stuck = Array.from({ length: 20 }, () => {
     redial.elsewhereMs()
@@ -102,7 +102,7 @@ test('Redial: isStuck is true after two dials, and not forever', () => {
   expect(stuck.lastIndexOf(true)).toBe(13)
 })
 
-test('Redial: isStuck is true again in each round of a long search', () => {
+test('RedialBackoff: isStuck becomes true again in each round of a long search', () => {
   const redial = new Redial(undefined, () => 0.5)
   const stuck = Array.from({ length: 60 }, () => {
     redial.elsewhereMs()
@@ -119,6 +119,6 @@ test.each([
   ['Fri, 31 Dec 1999 23:59:59 GMT', 0],
   ['-1', 0],
   [undefined, 0],
-])('Redial: Retry-After %s is a delay of %i ms', (field, delayMs) => {
+])('RedialBackoff: Retry-After %s gives a delay of %i ms', (field, delayMs) => {
   expect(new Redial(undefined, () => 0.5).askedMs(field)).toBe(delayMs)
 })

@@ -3,33 +3,33 @@ import type { BackoffOptions } from '../../std/backoff.ts'
 import type { Random } from '../../std/prng.ts'
 
 /**
- * Delays between pairs of dials that reached a node which sent the tunnel to another node. This is
- * no failure: behind a load balancer of three nodes, every third dial reaches the wrong node. The
- * delays grow in case the balancer always chooses the same node.
+ * Backoff between pairs of dials while searching for another node. Being turned away is not a
+ * failure: behind a load balancer with three nodes, every third dial reaches the wrong node. The
+ * delay grows in case the balancer always picks the same node.
  *
- * The second dial of a pair follows at once. A balancer by least connections leads it to another
- * node, because the first dial left one more connection at this node. After a pause, the dials of a
- * listener that looks for this node could have made the numbers equal again.
+ * The second dial of a pair follows immediately. A least-connections balancer sends it to another
+ * node, because the first dial has just added a connection to this one. After a pause, dials from a
+ * listener that is searching for this node could have evened out the counts again.
  */
 const SEARCH = { minMs: 200, maxMs: 4_000, factor: 1.3 } as const
 
 /**
- * In each round of ROUND_DIALS dials, the listener holds connections between these dials, to make
- * the balancer choose another node. It repeats this every round, since the cluster may have
- * changed.
+ * In each round of ROUND_DIALS dials, the listener keeps its connections open from dial STUCK_FROM
+ * to dial STUCK_UNTIL, to make the load balancer pick another node. It tries this in every round,
+ * since the cluster may have changed.
  */
 const STUCK_FROM = 2
 const STUCK_UNTIL = 15
 const ROUND_DIALS = 20
 
 /**
- * After three rounds the URL seems to lead to a single node. The listener then holds nothing, and
- * dials now and then.
+ * After three rounds, assume that the URL points to a single node. The listener then keeps no extra
+ * connections and dials only rarely.
  */
 const SEARCHES_MAX = 3 * ROUND_DIALS
 const RARE_MS = 60_000
 
-/** The delays before a tunnel is dialled again. */
+/** Computes the delays before a tunnel's next dial. */
 export class Redial {
   private readonly failures: Backoff
   private readonly minMs: number
@@ -45,8 +45,8 @@ export class Redial {
   }
 
   /**
-   * The delay after a dial that failed, or after the loss of a tunnel. It varies by half: of many
-   * tunnels that were lost together, one soon finds a node that is back, and tells the others.
+   * Returns the backoff after a failed dial or a lost tunnel, with up to 50% jitter. If many
+   * tunnels were lost together, one of them soon finds a recovered node and wakes the others.
    */
   failedMs(): number {
     const delayMs = this.failures.nextMs() * (0.5 + this.random() / 2)
@@ -54,27 +54,29 @@ export class Redial {
   }
 
   /**
-   * The delay that a Retry-After field asks for, and up to half of it more; 0 without a number of
-   * seconds. The longest delay of the backoff bounds it.
+   * Returns the delay that Retry-After requests, capped at the maximum backoff, plus up to 50%
+   * jitter. Returns 0 unless the header is a number of seconds.
    */
   askedMs(retryAfter: string | undefined): number {
     if (retryAfter === undefined || !/^\d{1,9}$/.test(retryAfter)) return 0
     return Math.round(Math.min(this.maxMs, Number(retryAfter) * 1_000) * (1 + this.random() / 2))
   }
 
-  /** The delay after a node sent the tunnel to another node. */
+  /** Returns the delay before the next dial in the search for another node. */
   elsewhereMs(): number {
     const delayMs = this.searches < SEARCHES_MAX ? growingMs(this.searches, SEARCH) : RARE_MS
     this.searches += 1
     const isSecondNext = this.searches % 2 === 1
     if (isSecondNext) return 0
-    // Random, since a balancer that takes turns could lead two listeners to the same nodes forever.
+    // Add jitter, since a round-robin balancer could otherwise keep two listeners on the same
+    // nodes.
     return Math.round(delayMs * (0.5 + this.random()))
   }
 
   /**
-   * Whether the balancer seems to choose the same node always, as one by least connections does
-   * until that node has more connections. Then the listener holds connections to that node.
+   * True if the load balancer seems to always pick the same node, as a least-connections balancer
+   * does until that node has more connections. The listener then keeps its connections to that node
+   * open.
    */
   get isStuck(): boolean {
     if (this.searches >= SEARCHES_MAX) return false
@@ -82,12 +84,12 @@ export class Redial {
     return dials >= STUCK_FROM && dials < STUCK_UNTIL
   }
 
-  /** A node accepted the tunnel. */
+  /** Ends the search. Called when a node accepts the tunnel. */
   found(): void {
     this.searches = 0
   }
 
-  /** A tunnel was open for a while. */
+  /** Resets the failure backoff. Called once a tunnel has stayed open for a while. */
   settled(): void {
     this.failures.reset()
   }

@@ -2,13 +2,13 @@ import type { MuxConnection } from '../../mux/mux-connection.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 
-/** How long the server may take to end an idle session after the listener's GoAway. */
+/** How long to wait for the server to close an idle session after the listener's GoAway. */
 const LEAVE_MS = 500
 
-/** The sessions of a tunnel that another session replaces: they finish their open streams. */
+/** A tunnel's replaced sessions, which are finishing their open streams. */
 export class RetiredSessions {
   private readonly sessions = new Set<MuxConnection>()
-  /** Sessions that received no GoAway yet, so that they serve and a balancer counts them. */
+  /** Sessions without a GoAway yet, which still serve requests and count at the load balancer. */
   private readonly held = new Set<MuxConnection>()
   private emptied: (() => void) | undefined
 
@@ -20,15 +20,15 @@ export class RetiredSessions {
     this.sessions.add(session)
   }
 
-  /** Adds a session that continues to serve until `goAway`. */
+  /** Adds a session that keeps serving requests until `goAway` is called. */
   hold(session: MuxConnection): void {
     this.sessions.add(session)
     this.held.add(session)
   }
 
   /**
-   * Adds a session that has fallen silent. It refuses the streams that arrive after the outage:
-   * their requests may have been served elsewhere long ago, and must not be repeated so late.
+   * Adds a session whose node is unresponsive. It refuses streams that arrive after the outage,
+   * since their requests may have been served elsewhere long ago and must not run again.
    */
   addSilent(session: MuxConnection): void {
     this.sessions.add(session)
@@ -36,20 +36,20 @@ export class RetiredSessions {
     session.goAway()
   }
 
-  /** Removes a session that has ended. */
+  /** Removes a session that has closed. */
   delete(session: MuxConnection): void {
     this.sessions.delete(session)
     this.held.delete(session)
     if (this.sessions.size === 0) this.emptied?.()
   }
 
-  /** New requests go to other sessions from now on. */
+  /** Sends GoAway on all sessions, so that new requests go elsewhere. */
   goAway(): void {
     for (const session of this.sessions) session.retire()
     this.held.clear()
   }
 
-  /** Resolves when all sessions have finished their streams and ended, or are silent. */
+  /** Resolves once every session has finished its streams and closed, or become unresponsive. */
   async drain(): Promise<void> {
     if (this.sessions.size === 0) return
     const emptied = new Promise<void>((resolve) => {
@@ -59,7 +59,7 @@ export class RetiredSessions {
     await emptied
   }
 
-  /** Ends all sessions at once. */
+  /** Closes all sessions immediately. */
   destroy(): void {
     for (const session of this.sessions) {
       session.close(GoAwayCode.normal, new YamuxError('closed'))
@@ -68,8 +68,8 @@ export class RetiredSessions {
 }
 
 /**
- * Sends GoAway and ends the session when its streams are done. A stream that the server opened in
- * the meantime is refused, and the server sends its request to another upstream.
+ * Sends GoAway and closes the session once its streams are done. A stream that the server opened in
+ * the meantime is refused, and the server retries its request on another upstream.
  */
 function leave(session: MuxConnection): void {
   session.goAway()
@@ -78,8 +78,9 @@ function leave(session: MuxConnection): void {
 }
 
 /**
- * Like `leave`, for a listener that goes on serving. It accepts such a stream: the server cannot
- * send a long body again. Servers of this project end the session themselves, the Go Piko does not.
+ * Like `shutDownSession`, for a listener that keeps running. It accepts streams that raced with the
+ * GoAway, because the server cannot retry a large body. This project's servers close the session
+ * themselves, but the Go Piko does not.
  */
 export function retire(session: MuxConnection): void {
   session.retire()

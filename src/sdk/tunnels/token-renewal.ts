@@ -9,16 +9,16 @@ import { describeError } from '../../std/errors.ts'
 import { authorizationFields, isEnrollment } from '../connect/authorization-fields.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
-/** A longer wait is interrupted to ask the node again: in an hour, clocks drift by under 1 s. */
+/** Longer waits are split up to ask the node again. Clocks drift by less than 1 s in an hour. */
 const WAIT_MAX_MS = 3_600_000
 
-/** After the token function failed, or the tunnel had no room for a stream. */
+/** Retry delay after the token function fails, or when the tunnel cannot open a stream. */
 const RETRY_MS = 1_000
-/** While the token function keeps failing, the pause grows to this part of the time since. */
+/** While the token function keeps failing, the retry delay is this fraction of the elapsed time. */
 const RETRY_SHARE = 1 / 8
 const RETRY_MAX_MS = 30_000
 
-/** A node asks again so soon only for a token that is about to end. */
+/** A node asks for another renewal this soon only if the token is about to expire. */
 const LAST_CALL_MS = 2 * RENEWAL_PAUSE_MS
 
 const UNREAD = { data() {}, end() {}, drain() {}, reset() {} }
@@ -29,17 +29,17 @@ export type TokenRenewalOptions = Pick<
 >
 
 /**
- * Sends the node the listener's present token whenever the node wants it, so that the session and
- * its streams outlive the token of the handshake (protocol/token-renewal.ts).
+ * Sends the listener's current token whenever the node asks for it, so that the session and its
+ * streams outlive the token used in the handshake (protocol/token-renewal.ts).
  */
 export class TokenRenewal {
-  /** Why the tunnel's token is not renewed; undefined while all is well. */
+  /** Why the token could not be renewed, or undefined if renewal is working. */
   obstacle: string | undefined
   private readonly conn: MuxConnection
   private readonly options: TokenRenewalOptions
   private readonly stopped = new AbortController()
   private timer: NodeJS.Timeout | undefined
-  /** When the token function began to fail, on the clock of `performance.now()`. */
+  /** When the token function started failing, as a `performance.now()` timestamp. */
   private failingSinceMs: number | undefined
 
   constructor(conn: MuxConnection, options: TokenRenewalOptions) {
@@ -47,7 +47,7 @@ export class TokenRenewal {
     this.options = options
   }
 
-  /** Renews the token after this time; never if it is infinite. */
+  /** Schedules the next renewal. Does nothing if `renewInMs` is infinite. */
   schedule(renewInMs: number): void {
     const { isClosed, peerGone } = this.conn.session
     if (renewInMs === Number.POSITIVE_INFINITY || isClosed || peerGone) return
@@ -58,7 +58,7 @@ export class TokenRenewal {
     this.timer.unref()
   }
 
-  /** The session has ended. */
+  /** Stops renewing. Called when the session closes. */
   stop(): void {
     clearTimeout(this.timer)
     this.stopped.abort()

@@ -5,51 +5,54 @@ import type { PikoError } from '../connect/piko-error.ts'
 import { ListenerTunnel } from './listener-tunnel.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
-/** How many tunnels a listener holds by default. */
+/** Default number of tunnels per listener. */
 export const DEFAULT_TUNNELS = 2
 
-/** How many notices of nodes are remembered, so that each is logged once. */
+/** How many node notices are remembered, so that each is logged only once. */
 const NOTICES_MAX = 16
 
 const HOSTS_IGNORED = 'this node is too old for claimed hosts: they do not lead to the endpoint'
 
-/** Dials that are not urgent are spread over this time, since many listeners dial together. */
+/** Non-urgent dials are jittered over this time, since many listeners may dial at once. */
 const SPREAD_MS = 1_000
-/** A tunnel that waited for the state of another tunnel dials within this time after a change. */
+/**
+ * A tunnel that was waiting on a sibling dials within this time after the sibling's state changes.
+ */
 const HURRY_MS = 200
 
 export interface TunnelGroupOptions extends ListenerTunnelOptions {
   /**
-   * How many tunnels to open, each to a different node; at most as many as the cluster has nodes.
+   * Number of tunnels to open, each to a different node. Capped at the number of nodes in the
+   * cluster.
    */
   readonly tunnels?: number
 }
 
-/** The events of a group: like a tunnel's, but for all tunnels together. */
+/** Receives a group's events, which are a tunnel's events aggregated over all its tunnels. */
 export interface TunnelGroupHandler extends ListenerTunnelHandler {
   /**
-   * One tunnel was lost, refused or could not be opened; others may be open. Called before
+   * Called when one tunnel is lost, rejected or fails to open, even if others are open. Precedes
    * `disconnected` and `refused`.
    */
   tunnelDown?(reason: PikoError): void
-  /** A tunnel that was lost is open again. */
+  /** Called when a lost tunnel has reconnected. */
   reconnected?(): void
-  /** All tunnels are open: as many as wanted, or as the cluster has nodes. */
+  /** Called when all tunnels are open: the configured number, or one per node if that is fewer. */
   completed?(): void
 }
 
 /**
- * The tunnels of one listener, each to a different node of a cluster, so that the failure of a node
- * affects only the requests on that node.
+ * The tunnels of one listener. Each goes to a different node, so that a node failure affects only
+ * the requests on that node.
  *
- *     first ──connected: "n1, of 3 nodes"──▶ the others open, avoiding n1
+ *     first tunnel ──connected: "n1, of 3 nodes"──▶ additional tunnels open, avoiding n1
  *
- * The others need an open tunnel to know which node to avoid. When none is open, the first is
- * dialled at once and the others about a second later; a tunnel that reaches the node of another
- * one continues its search.
+ * Additional tunnels need an open tunnel to know which node to avoid. When none is open, the first
+ * tunnel dials immediately and the rest about a second later. A tunnel that reaches a sibling's
+ * node keeps searching.
  *
- * The handler learns when the first tunnel opens and when the last one is lost. The Go Piko
- * does not name its node; there the group has one tunnel.
+ * The handler is notified when the first tunnel opens and when the last one is lost. The Go Piko
+ * does not report a node ID, so against it the group has a single tunnel.
  */
 export class TunnelGroup {
   private readonly options: TunnelGroupOptions
@@ -58,17 +61,17 @@ export class TunnelGroup {
   private readonly openedBefore = new WeakSet<ListenerTunnel>()
   private readonly spread: NodeSpread
   private readonly notices = new Set<string>()
-  /** The URL at which clients reach the endpoint; undefined when no node reported it. */
+  /** The URL that clients use to reach the endpoint, or undefined if no node has reported it. */
   publicUrl: string | undefined
-  /** Whether other machines serve the endpoint, too; logged once. */
+  /** Whether other machines also serve the endpoint. Logged once. */
   private isShared = false
   private isUp = false
   private isLeaving = false
   private keepsAlive = true
 
-  /** Throws a PikoError when the URL is invalid. */
+  /** Throws a PikoError if the URL is invalid. */
   constructor(options: TunnelGroupOptions, handler: TunnelGroupHandler) {
-    // The same for all tunnels and dials: nodes recognise the listener by it.
+    // All tunnels and dials share one announcement, because nodes identify the listener by it.
     this.options = {
       announcement: listenerAnnouncement(),
       ...options,
@@ -78,7 +81,7 @@ export class TunnelGroup {
     this.add()
   }
 
-  /** Whether a tunnel is open. */
+  /** True if at least one tunnel is open. */
   get isConnected(): boolean {
     return this.tunnels.some(({ isConnected }) => isConnected)
   }
@@ -88,41 +91,41 @@ export class TunnelGroup {
     return this.tunnels.filter(({ isConnected }) => isConnected).length
   }
 
-  /** The round trip time of each open tunnel; `node` is '' with the Go Piko. */
+  /** Returns the RTT of each open tunnel. `node` is '' with the Go Piko. */
   roundTrips(): { readonly node: string; readonly rttMs: number }[] {
     return this.tunnels.flatMap(({ node = '', rttMs }) =>
       rttMs === undefined ? [] : [{ node, rttMs }],
     )
   }
 
-  /** The ids of the nodes that tunnels lead to. */
+  /** The IDs of the nodes that the tunnels are connected to. */
   get nodes(): readonly string[] {
     return this.tunnels.flatMap(({ node }) => (node === undefined ? [] : decoded(node)))
   }
 
-  /** Whether all tunnels lead to one node although the cluster has more. */
+  /** True if all tunnels go to one node even though the cluster has more. */
   get isOnOneNode(): boolean {
     return this.spread.isOnOneNode
   }
 
-  /** Connects, and reconnects until `drain`, `destroy` or a final refusal. */
+  /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
   start(): void {
     for (const tunnel of this.tunnels) tunnel.start()
   }
 
-  /** Accepts no more streams; resolves when the open ones are done. */
+  /** Stops accepting streams. Resolves once the open streams are done. */
   async drain(): Promise<void> {
     this.leave()
     await Promise.all(this.tunnels.map(async (tunnel) => tunnel.drain()))
   }
 
-  /** Ends everything at once. */
+  /** Closes all tunnels and their streams immediately. */
   destroy(): void {
     this.leave()
     for (const tunnel of this.tunnels) tunnel.destroy()
   }
 
-  /** Whether the tunnels keep the process alive; at first they do. */
+  /** Sets whether the tunnels keep the process alive, which they do by default. */
   keepAlive(keepsAlive: boolean): void {
     this.keepsAlive = keepsAlive
     for (const tunnel of this.tunnels) tunnel.keepAlive(keepsAlive)
@@ -137,7 +140,7 @@ export class TunnelGroup {
     const siblings = (): string[] => {
       return this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.node ?? [])))
     }
-    // Only while tunnels are missing: existing ones search for nodes themselves.
+    // Ask only while tunnels are missing. Existing tunnels search for nodes themselves.
     const wantsNodes = (): number => (this.tunnels.length < this.wanted ? this.wanted : 0)
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
     const tunnel: ListenerTunnel = new ListenerTunnel(
@@ -181,7 +184,7 @@ export class TunnelGroup {
     if (this.connectedCount >= count) this.handler.completed?.()
   }
 
-  /** Logs each fact once, although each tunnel receives it at each connect. */
+  /** Logs what the handshake reported, only once, although every tunnel gets it on each connect. */
   private answered({ notice, publicUrl, otherMachines, features }: NodeFacts): void {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
@@ -208,15 +211,16 @@ export class TunnelGroup {
     this.updateSpread(tunnel)
     if (this.isConnected) return
     const [first] = this.tunnels
-    // The first tunnel waited only because another one was open.
+    // The first tunnel was waiting only because another one was open.
     if (this.isUp && first !== tunnel) first?.hurry(HURRY_MS, false)
     this.isUp = false
     this.handler.disconnected(reason, retryMs)
   }
 
   /**
-   * A tunnel that was lost while another is open waits a random time: the tunnels of many listeners
-   * may have been lost together. When none is open, the others wait until the first could connect.
+   * Returns a lost tunnel's extra reconnect delay. If a sibling is open, it adds jitter, since many
+   * listeners may have lost tunnels together. If none is open, additional tunnels give the first
+   * one time to connect.
    */
   private extraDelayMs(tunnel: ListenerTunnel): number {
     const random = Math.random()
@@ -233,7 +237,7 @@ export class TunnelGroup {
     this.spread.update(nodes, nodeCount, this.wanted)
   }
 
-  /** A refused tunnel is removed; the listener was refused when none is left. */
+  /** Removes a rejected tunnel. The listener counts as rejected once no tunnel is left. */
   private refused(tunnel: ListenerTunnel, reason: PikoError): void {
     this.handler.tunnelDown?.(reason)
     this.tunnels.splice(this.tunnels.indexOf(tunnel), 1)
