@@ -10,7 +10,7 @@ import {
   HELLO_RECORDS_BYTES_MAX,
 } from './client-hello.ts'
 
-/** A vector of TLS: the length in `size` bytes, then the content. */
+/** Encodes a TLS vector: a length prefix of `size` bytes, then the content. */
 function vector(size: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts)
   const length = Buffer.alloc(size)
@@ -26,7 +26,7 @@ const hostName = (name: string): Buffer =>
   Buffer.concat([Buffer.of(0), vector(2, Buffer.from(name))])
 const sni = (...names: readonly string[]): Buffer => extension(0, vector(2, ...names.map(hostName)))
 
-/** The message of a ClientHello; undefined is one without a list of extensions. */
+/** Builds a ClientHello message. Pass undefined to omit the extension list. */
 function message(extensions: readonly Buffer[] | undefined): Buffer {
   const start = [
     Buffer.alloc(34, 3),
@@ -38,7 +38,7 @@ function message(extensions: readonly Buffer[] | undefined): Buffer {
   return Buffer.concat([Buffer.of(1), vector(3, ...start, ...list)])
 }
 
-/** The message in records of `size` bytes. */
+/** Splits the message into TLS records of `size` bytes. */
 function records(hello: Buffer, size = 16_384): Buffer {
   const parts: Buffer[] = []
   for (let at = 0; at < hello.length; at += size) {
@@ -66,7 +66,7 @@ async function helloOf(options: ConnectionOptions): Promise<Buffer> {
 }
 
 test.each(['TLSv1.2', 'TLSv1.3'] as const)(
-  'ClientHelloReader: reads what OpenSSL sends (%s)',
+  'ClientHelloReader: parses a ClientHello sent by OpenSSL (%s)',
   async (maxVersion) => {
     const hello = await helloOf({ servername: 'App.Example.com', maxVersion })
     expect(read(hello)).toEqual(named('App.Example.com'))
@@ -74,7 +74,7 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)(
   },
 )
 
-test('ClientHelloReader: the name is the same however the bytes are divided', () => {
+test('ClientHelloReader: returns the same SNI however the input is split', () => {
   const hello = message([
     extension(0xfe0d, Buffer.alloc(300)),
     sni('outer.example'),
@@ -100,14 +100,14 @@ test('ClientHelloReader: the name is the same however the bytes are divided', ()
   )
 })
 
-test('ClientHelloReader: a hello of 16 KiB is read, a larger one is not', () => {
+test('ClientHelloReader: accepts a 16 KiB ClientHello and rejects a larger one', () => {
   const ofSize = (bytes: number): Buffer => {
     const rest = bytes - message([sni('a.example'), extension(21, Buffer.alloc(0))]).length
     return message([sni('a.example'), extension(21, Buffer.alloc(rest))])
   }
   expect(read(records(ofSize(HELLO_BYTES_MAX), 1_000))).toEqual(named('a.example'))
   expect(read(records(ofSize(HELLO_BYTES_MAX + 1), 1_000))).toEqual(INVALID)
-  // Records of one byte make six bytes of each.
+  // With one-byte records, each byte takes six bytes on the wire.
   const drips = records(ofSize(HELLO_BYTES_MAX), 1)
   const reader = new ClientHelloReader()
   expect(reader.read(drips.subarray(0, HELLO_RECORDS_BYTES_MAX))).toBeUndefined()
@@ -117,7 +117,7 @@ test('ClientHelloReader: a hello of 16 KiB is read, a larger one is not', () => 
 test.each([
   ['no extensions', message(undefined)],
   ['an empty list of extensions', message([])],
-])('ClientHelloReader: %s is a hello without a name', (_, hello) => {
+])('ClientHelloReader: %s parses as a ClientHello without SNI', (_, hello) => {
   expect(read(records(hello))).toEqual(named(undefined))
 })
 

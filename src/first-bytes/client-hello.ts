@@ -1,22 +1,24 @@
 import { hostNameOf, isHostOrWildcard } from '../std/host-name.ts'
 
 /**
+ * The result of parsing a ClientHello:
+ *
  * - undefined: more bytes are needed
- * - hello: `serverName` is the host that the client asks for (SNI), as it was sent; `isAcme`
- *   marks a client that offers only the protocol of TLS-ALPN-01
- * - invalid: no TLS, or no ClientHello that has one reading
+ * - hello: `serverName` is the SNI host name exactly as sent; `isAcme` is set if the client offers
+ *   only the TLS-ALPN-01 protocol
+ * - invalid: not TLS, or a malformed or ambiguous ClientHello
  */
 export type ClientHello =
   | { readonly kind: 'hello'; readonly serverName: string | undefined; readonly isAcme?: true }
   | { readonly kind: 'invalid' }
   | undefined
 
-/** The largest ClientHello; those of browsers with post-quantum keys have about 2 KiB. */
+/** Maximum ClientHello size. Browsers with post-quantum key shares send about 2 KiB. */
 export const HELLO_BYTES_MAX = 16_384
 
 /**
- * The largest ClientHello with the headers of its records, which a client may make as short as it
- * likes.
+ * Maximum ClientHello size including TLS record headers. A client can add a lot of overhead by
+ * splitting the message into tiny records.
  */
 export const HELLO_RECORDS_BYTES_MAX = 2 * HELLO_BYTES_MAX
 
@@ -24,38 +26,38 @@ const RECORD_HEADER_BYTES = 5
 const RECORD_BYTES_MAX = 16_384
 const HANDSHAKE_RECORD = 22
 const MESSAGE_HEADER_BYTES = 4
-/** Room for nearly all messages, so that a connection does not cost the memory of the largest. */
+/** Initial buffer size. It fits almost every ClientHello, so few connections need the maximum. */
 const MESSAGE_BYTES_FIRST = 2_048
 const CLIENT_HELLO = 1
 const SERVER_NAME_EXTENSION = 0
 const HOST_NAME = 0
 const ALPN_EXTENSION = 16
 
-/** The protocol with which an authority checks a challenge (RFC 8737 §3). */
+/** The ALPN protocol that a CA uses to validate a TLS-ALPN-01 challenge (RFC 8737 §3). */
 export const ACME_PROTOCOL = 'acme-tls/1'
 
 const INVALID = { kind: 'invalid' } as const
 
 /**
- * Reads the ClientHello at the beginning of a TLS connection (RFC 8446 §4.1.2), which may be spread
- * over any number of records:
+ * Incrementally parses the ClientHello at the start of a TLS connection (RFC 8446 §4.1.2). The
+ * message may span any number of records:
  *
  *     record 22, 3.x, length │ ClientHello, part 1 ║ record 22, 3.x, length │ part 2 …
  *
- * With Encrypted ClientHello (ECH) the name is that of the outer ClientHello: the inner one is for
- * the server that has its key.
+ * With Encrypted ClientHello (ECH), the SNI comes from the outer ClientHello. Only the server that
+ * holds the ECH key can read the inner one.
  */
 export class ClientHelloReader {
-  /** The header of the present record, and then the message without any record headers. */
+  /** The current record's header. `message` accumulates the record payloads, without headers. */
   private readonly header: number[] = []
   private message = new Uint8Array(MESSAGE_BYTES_FIRST)
   private messageBytes = 0
-  /** The bytes that are left of the present record. */
+  /** Bytes remaining in the current record. */
   private recordBytes = 0
   private totalBytes = 0
   private result: ClientHello
 
-  /** Takes the next bytes of the connection. Bytes after the ClientHello are ignored. */
+  /** Consumes the next chunk of the connection. Bytes after the ClientHello are ignored. */
   read(chunk: Uint8Array): ClientHello {
     const bytes = chunk.subarray(0, HELLO_RECORDS_BYTES_MAX - this.totalBytes)
     this.totalBytes += bytes.length
@@ -100,7 +102,7 @@ export class ClientHelloReader {
     this.result = parseHello(message.subarray(MESSAGE_HEADER_BYTES, end))
   }
 
-  /** The message with room for more bytes: all that it may have, once it is a large one. */
+  /** Returns the message buffer, grown to the maximum size if `byteCount` more bytes do not fit. */
   private roomFor(byteCount: number): Uint8Array {
     if (this.messageBytes + byteCount > this.message.length) {
       const larger = new Uint8Array(HELLO_BYTES_MAX)
@@ -127,7 +129,7 @@ function parseHello(body: Uint8Array): ClientHello {
     const content = extensions.vector(2)
     if (type === ALPN_EXTENSION) isAcme = offersOnlyAcme(content)
     if (type !== SERVER_NAME_EXTENSION) continue
-    // Which of two counts depends on the reader.
+    // Duplicate SNI extensions are ambiguous: parsers disagree on which one applies.
     if (serverNames !== undefined) return INVALID
     serverNames = content
   }
@@ -138,14 +140,17 @@ function parseHello(body: Uint8Array): ClientHello {
   return { kind: 'hello', serverName, ...(isAcme && { isAcme }) }
 }
 
-/** Reads the list of protocols (RFC 7301 §3.1). */
+/** Whether the ALPN protocol list (RFC 7301 §3.1) contains only `acme-tls/1`. */
 function offersOnlyAcme(extension: Cursor): boolean {
   const list = extension.vector(2)
   const first = list.vector(1).rest()
   return list.isAtEnd && !list.isBroken && String.fromCharCode(...first) === ACME_PROTOCOL
 }
 
-/** The only name in the extension (RFC 6066 §3); undefined if it is malformed or not alone. */
+/**
+ * Parses the SNI extension (RFC 6066 §3). Returns undefined if it is malformed or does not contain
+ * exactly one host name.
+ */
 function parseServerName(extension: Cursor): string | undefined {
   const list = extension.vector(2)
   const type = list.number(1)
@@ -153,11 +158,14 @@ function parseServerName(extension: Cursor): string | undefined {
   const isWhole = extension.isAtEnd && list.isAtEnd && type === HOST_NAME
   if (!isWhole || extension.isBroken || list.isBroken || name.isBroken) return undefined
   const host = String.fromCharCode(...name.rest())
-  // An asterisk and a port are part of other notations.
+  // The host helpers accept wildcards and ports, but neither is valid in SNI.
   return isHostOrWildcard(hostNameOf(host)) && !/[*:]/.test(host) ? host : undefined
 }
 
-/** Reads numbers and vectors of TLS. Beyond the end it gives zeros, and is broken. */
+/**
+ * Reads TLS integers and length-prefixed vectors. Reading past the end returns zeros and sets
+ * `isTruncated`.
+ */
 class Cursor {
   private readonly bytes: Uint8Array
   private at = 0
@@ -167,7 +175,7 @@ class Cursor {
     this.bytes = bytes
   }
 
-  /** A broken cursor is at its end, so that loops stop. */
+  /** Also true after reading past the end, so that loops terminate. */
   get isAtEnd(): boolean {
     return this.isBroken || this.at === this.bytes.length
   }
@@ -179,7 +187,7 @@ class Cursor {
     this.isBroken = true
   }
 
-  /** A number of `size` bytes, the highest first. */
+  /** Reads a big-endian unsigned integer of `size` bytes. */
   number(size: number): number {
     const start = this.at
     this.skip(size)
@@ -187,7 +195,7 @@ class Cursor {
     return this.bytes.subarray(start, this.at).reduce((sum, byte) => sum * 256 + byte, 0)
   }
 
-  /** Bytes after their length, which has `size` bytes. */
+  /** Reads a vector with a length prefix of `size` bytes. */
   vector(size: number): Cursor {
     const length = this.number(size)
     const start = this.at

@@ -14,7 +14,7 @@ const V2 = '0d0a0d0a000d0a515549540a'
 const ofText = (text: string): ProxyHeader => readProxyHeader(Buffer.from(text, 'latin1'))
 const ofHex = (hex: string): ProxyHeader => readProxyHeader(Buffer.from(V2 + hex, 'hex'))
 
-test('readProxyHeader: the examples of the specification', () => {
+test('readProxyHeader: parses the examples from the specification', () => {
   const line = 'PROXY TCP4 255.255.255.255 255.255.255.255 65535 65535\r\n'
   const host = '255.255.255.255'
   const longest = { kind: 'header', byteLength: 56, client: { host, port: 65_535 } }
@@ -25,7 +25,7 @@ test('readProxyHeader: the examples of the specification', () => {
   }
 })
 
-test('readProxyHeader: reads what proxyHeaderOf writes, however many bytes have come', () => {
+test('readProxyHeader: round-trips the output of encodeProxyHeader, and waits while it is incomplete', () => {
   const host = fc.oneof(fc.ipV4(), fc.ipV6())
   const end = fc.record({ host, port: fc.nat(65_535) })
   fc.assert(
@@ -40,18 +40,18 @@ test('readProxyHeader: reads what proxyHeaderOf writes, however many bytes have 
   )
 })
 
-test('proxyHeaderOf: addresses of two families are both written as IPv6', () => {
+test('encodeProxyHeader: encodes mixed IPv4 and IPv6 addresses as IPv6', () => {
   const hexOf = (host: string): string =>
     Buffer.from(proxyHeaderOf({ client: { host, port: 1 }, destination })).toString('hex')
   expect(hexOf('192.0.2.1')).toBe(`${V2}2111000cc00002010a000001000101bb`)
   const mapped = '00000000000000000000ffff0a000001'
   expect(hexOf('2001:db8::1')).toBe(`${V2}21210024${'20010db8'.padEnd(31, '0')}1${mapped}000101bb`)
-  // The client is gone, and its address with it.
+  // A disconnected client no longer has an address.
   expect(hexOf('')).toBe(`${V2}21000000`)
   expect(ofHex('21000000')).toEqual({ kind: 'header', byteLength: 16, client: undefined })
 })
 
-test('readProxyHeader: further values are skipped, up to the limit', () => {
+test('readProxyHeader: skips TLVs, up to the size limit', () => {
   const address = 'c00002010a000001c35001bb'
   const withValues = (bytes: number): ProxyHeader => {
     const length = (bytes - 16).toString(16).padStart(4, '0')
@@ -62,7 +62,7 @@ test('readProxyHeader: further values are skipped, up to the limit', () => {
   expect(withValues(byteLength + 1)).toEqual({ kind: 'invalid' })
 })
 
-test('readProxyHeader: a connection of the proxy itself has no client', () => {
+test('readProxyHeader: reports no client for a connection that the proxy opened on its own behalf', () => {
   const header = { kind: 'header', byteLength: 28, client: undefined }
   expect(ofHex('2011000cc00002010a000001c35001bb')).toEqual(header)
 })

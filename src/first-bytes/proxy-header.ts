@@ -2,42 +2,44 @@ import type { HostPort } from '../std/host-port.ts'
 import { ipBytes, ipText } from '../std/ip-address.ts'
 
 /**
+ * The result of parsing a PROXY protocol header:
+ *
  * - undefined: more bytes are needed
- * - header: the connection continues after `byteLength` bytes. `client` is undefined where the
- *   proxy connects for itself, for example to check the port, or does not know the client.
- * - invalid: no such header, or one that is malformed
+ * - header: the payload starts after `byteLength` bytes. `client` is undefined if the proxy opened
+ *   the connection on its own behalf (e.g. a health check) or does not know the client.
+ * - invalid: the header is missing or malformed
  */
 export type ProxyHeader =
   | { readonly kind: 'header'; readonly byteLength: number; readonly client: HostPort | undefined }
   | { readonly kind: 'invalid' }
   | undefined
 
-/** The largest header; those of load balancers with further values have a few hundred bytes. */
+/** Maximum header size. Load balancers that append TLVs send a few hundred bytes. */
 export const PROXY_HEADER_BYTES_MAX = 4_096
 
 const INVALID = { kind: 'invalid' } as const
 const CR = 13
 
-/** The first bytes of version 2; no other protocol begins so. */
+/** The v2 signature, which no other protocol starts with. */
 const SIGNATURE = [13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10]
 const FIXED_BYTES = 16
 const VERSION_2 = 2
 const COMMANDS = { local: 0, proxy: 1 } as const
-/** Address family and transport, and how long an address is. */
+/** The v2 code for the address family and transport, and the size of one address. */
 const TCP4 = { code: 0x11, addressBytes: 4 }
 const TCP6 = { code: 0x21, addressBytes: 16 }
 
-/** The line of version 1, with its end. */
+/** Maximum length of a v1 line, including the CRLF. */
 const LINE_BYTES_MAX = 107
 const LINE = /^PROXY (?:UNKNOWN(?: .*)?|(TCP[46]) (\S+) (\S+) (\d{1,5}) (\d{1,5}))$/
 
 /**
- * Reads the header of the PROXY protocol at the beginning of a connection
- * (https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt), in either version:
+ * Parses a v1 or v2 PROXY protocol header at the start of a connection
+ * (https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt):
  *
  *     PROXY TCP4 192.0.2.1 10.0.0.1 50000 443\r\n
  *
- *     signature (12) │ version, command │ family │ length (2) │ addresses, ports, further values
+ *     signature (12) │ version, command │ family │ length (2) │ addresses, ports, TLVs
  */
 export function readProxyHeader(bytes: Uint8Array): ProxyHeader {
   const [first] = bytes
@@ -89,7 +91,7 @@ function readVersion2(bytes: Uint8Array): ProxyHeader {
   return { kind: 'header', byteLength, client }
 }
 
-/** The largest header that proxyHeaderOf writes. */
+/** The size of the largest header that `encodeProxyHeader` produces. */
 export const PROXY_HEADER_BYTES_WRITTEN = FIXED_BYTES + 2 * (TCP6.addressBytes + 2)
 
 /** Both ends of a connection: the client, and the address that it connected to. */
@@ -99,8 +101,8 @@ export interface ProxiedConnection {
 }
 
 /**
- * The header of version 2 for a connection. Where an address is none, the header says that the
- * client is unknown.
+ * Encodes a PROXY protocol v2 header. If either host is not an IP address, the header reports an
+ * unknown client.
  */
 export function proxyHeaderOf({ client, destination }: ProxiedConnection): Uint8Array {
   const addresses = [client, destination].map(({ host }) => ipBytes(host))
@@ -114,7 +116,7 @@ export function proxyHeaderOf({ client, destination }: ProxiedConnection): Uint8
   return Uint8Array.of(...head, code, 0, 2 * addressBytes + 4, ...ends, ...ports)
 }
 
-/** The header of a connection whose client is unknown. */
+/** The v2 header for a connection from an unknown client. */
 export const UNKNOWN_CLIENT = Uint8Array.of(
   ...SIGNATURE,
   (VERSION_2 << 4) | COMMANDS.proxy,
@@ -123,7 +125,7 @@ export const UNKNOWN_CLIENT = Uint8Array.of(
   0,
 )
 
-/** An IPv4 address as one of IPv6 (RFC 4291 §2.5.5.2). */
+/** Converts an IPv4 address to an IPv4-mapped IPv6 address (RFC 4291 §2.5.5.2). */
 function mapped(address: Uint8Array): readonly number[] {
   return address.length === 16 ? [...address] : [...Array<number>(10).fill(0), 255, 255, ...address]
 }

@@ -1,10 +1,15 @@
-/** The character classes of RFC 9110 §5.6, as bits of one table over latin1. */
+/**
+ * The character classes of RFC 9110 §5.6 are bit flags in a lookup table indexed by latin1 code.
+ */
 export const TOKEN = 1
-/** Characters of field values and reasons: HTAB, SP, visible ASCII, and obs-text from 0x80 on. */
+/**
+ * Characters allowed in header values and reason phrases: HTAB, SP, visible ASCII, and obs-text
+ * (0x80 and above).
+ */
 export const TEXT = 2
 /**
- * Characters of request targets: all visible ones. RFC 3986 excludes raw UTF-8, but clients send
- * it.
+ * Characters allowed in request targets: all visible characters. RFC 3986 forbids raw UTF-8, but
+ * clients send it.
  */
 export const TARGET = 4
 
@@ -15,7 +20,7 @@ export const SP = 0x20
 export const COMMA = 0x2c
 export const COLON = 0x3a
 
-/** A token, for regular expressions. */
+/** Regular expression source that matches an HTTP token. */
 export const TOKEN_PATTERN = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]+"
 
 const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
@@ -25,14 +30,14 @@ const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
   return (token ? TOKEN : 0) | (text ? TEXT : 0) | (visible ? TARGET : 0)
 })
 
-/** The index of the first character from `from` on that is not of that class. */
+/** Returns the index of the first character at or after `from` that is not in `characterClass`. */
 export function skipClass(text: string, from: number, characterClass: number): number {
   let at = from
   while (at < text.length && isOfClass(text.charCodeAt(at), characterClass)) at += 1
   return at
 }
 
-/** Whether all characters are of that class. True for an empty text. */
+/** Whether every character is in `characterClass`. True for an empty string. */
 export function isAllOfClass(text: string, characterClass: number): boolean {
   return skipClass(text, 0, characterClass) === text.length
 }
@@ -41,14 +46,14 @@ export function isToken(text: string): boolean {
   return text !== '' && isAllOfClass(text, TOKEN)
 }
 
-/** The index of the first character from `from` on that is neither SP nor HTAB. */
+/** Returns the index of the first character at or after `from` that is neither SP nor HTAB. */
 export function skipBlanks(text: string, from: number): number {
   let at = from
   while (isBlank(text.charCodeAt(at))) at += 1
   return at
 }
 
-/** The index after the last character in [start, end) that is neither SP nor HTAB. */
+/** Returns the end index of the range [start, end) with trailing SP and HTAB removed. */
 export function trimBlanks(text: string, start: number, end: number): number {
   let at = end
   while (at > start && isBlank(text.charCodeAt(at - 1))) at -= 1
@@ -59,7 +64,7 @@ export function isBlank(code: number): boolean {
   return code === SP || code === HTAB
 }
 
-/** Characters beyond latin1 belong to no class. */
+/** Characters outside latin1 are not in any class. */
 function isOfClass(code: number, characterClass: number): boolean {
   return code < 256 && ((CLASSES[code] as number) & characterClass) !== 0
 }

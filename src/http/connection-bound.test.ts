@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { bringsBoundAuth, offersBoundAuth } from './connection-bound.ts'
 
 test.each(['NTLM TlRM', 'ntlm TlRM', 'Negotiate YII', 'NEGOTIATE\tYII', 'Nego2 x', 'CredSSP x'])(
-  'bringsBoundAuth: the login belongs to the connection: %s',
+  'hasConnectionBoundAuth: true for a scheme that authenticates the connection: %s',
   (credentials) => {
     expect(bringsBoundAuth(['Host', 'a', 'AUTHORIZATION', credentials])).toBe(true)
     expect(bringsBoundAuth(['Authorization', 'Basic x', 'Authorization', credentials])).toBe(true)
@@ -11,13 +11,13 @@ test.each(['NTLM TlRM', 'ntlm TlRM', 'Negotiate YII', 'NEGOTIATE\tYII', 'Nego2 x
 )
 
 test.each(['Basic TlRM', 'Bearer NTLM', 'Digest ntlm', 'NTLMx y', '', ' '])(
-  'bringsBoundAuth: the login belongs to the request: %s',
+  'hasConnectionBoundAuth: false for per-request authentication: %s',
   (credentials) => {
     expect(bringsBoundAuth(['Authorization', credentials])).toBe(false)
   },
 )
 
-test('offersBoundAuth: an offer is found among others, in one field or in several', () => {
+test('offersConnectionBoundAuth: finds the challenge among others, in one header or several', () => {
   const offers = (...values: string[]) =>
     offersBoundAuth(values.flatMap((value) => ['Www-Authenticate', value]))
   expect(offers('NTLM')).toBe(true)

@@ -1,22 +1,22 @@
 import { type Fields, fieldValue, fieldValues, isField } from './fields.ts'
 
 /**
- * Schemes whose login is valid for the TCP connection on which it was made, so that later requests
- * on it need no credentials: NTLM and Negotiate (RFC 4559 §6, MS-NTHT), Nego2 (MS-N2HT), and
- * WinRM's Kerberos and CredSSP (MS-WSMV). They violate RFC 9110 §11.2: a proxy that shares
- * connections between clients would share the login, too.
+ * Authentication schemes that authenticate the TCP connection, so that later requests on it need no
+ * credentials: NTLM and Negotiate (RFC 4559 §6, MS-NTHT), Nego2 (MS-N2HT), and WinRM's Kerberos and
+ * CredSSP (MS-WSMV). They violate RFC 9110 §11.2: a proxy that pools connections across clients
+ * would also share the authenticated session.
  */
 const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'credssp']
 
-/** Finds one of SCHEMES in a list of challenges, which may share one field (RFC 9110 §11.6.1). */
+/** Matches one of SCHEMES in a challenge list. One header may carry several (RFC 9110 §11.6.1). */
 const OFFER = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
 
-/** 128 random bits in hexadecimal. */
+/** Whether the string has the format of a connection ID: 128 random bits in hex. */
 export function isConnectionId(text: string): boolean {
   return /^[0-9a-f]{32}$/.test(text)
 }
 
-/** Whether a request has credentials of such a scheme. */
+/** Whether a request carries credentials for a connection-bound authentication scheme. */
 export function bringsBoundAuth(fields: Readonly<Fields>): boolean {
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
@@ -27,7 +27,10 @@ export function bringsBoundAuth(fields: Readonly<Fields>): boolean {
   return false
 }
 
-/** Whether a response offers or continues such a login, so that the connection may have a user. */
+/**
+ * Whether a response offers or continues connection-bound authentication, in which case the
+ * connection may be authenticated as a user.
+ */
 export function offersBoundAuth(fields: Readonly<Fields>): boolean {
   if (fieldValue(fields, 'persistent-auth') !== undefined) return true
   if (fieldValue(fields, 'www-authenticate') === undefined) return false

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { readConnection } from './connection.ts'
 
-test('readConnection: reads options and names from all lines, in lower case', () => {
+test('parseConnectionOptions: collects options and header names from all Connection headers, lowercased', () => {
   const fields = ['Connection', 'Keep-Alive, ,X-Mine', 'connection', 'close']
   expect(readConnection(fields)).toEqual({
     close: true,
@@ -11,7 +11,7 @@ test('readConnection: reads options and names from all lines, in lower case', ()
   })
 })
 
-test('readConnection: a head without the field has no options', () => {
+test('parseConnectionOptions: returns no options without a Connection header', () => {
   expect(readConnection(['A', 'close'])).toEqual({
     close: false,
     keepAlive: false,
@@ -21,7 +21,7 @@ test('readConnection: a head without the field has no options', () => {
 })
 
 test.each(['close', 'Keep-Alive', 'UPGRADE', 'keep-alive, Upgrade'])(
-  'readConnection: %s has the same meaning with a second field',
+  'parseConnectionOptions: %s parses the same with a second Connection header',
   (value) => {
     const alone = readConnection(['Connection', value])
     const beside = readConnection(['Connection', value, 'Connection', ''])

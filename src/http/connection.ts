@@ -1,18 +1,18 @@
 import { type Fields, fieldValue, fieldCount, listMembers } from './fields.ts'
 
-/** The content of the Connection fields of a head (RFC 9110 §7.6.1, RFC 9112 §9.3). */
+/** The parsed Connection headers of a message (RFC 9110 §7.6.1, RFC 9112 §9.3). */
 export interface Connection {
   readonly close: boolean
   readonly keepAlive: boolean
-  /** Whether the Upgrade field applies to this connection. */
+  /** Whether the Upgrade header applies to this connection. */
   readonly upgrade: boolean
-  /** The other members, in lower case: names of fields for this hop only. */
+  /** All other options, lowercased. They name additional hop-by-hop headers. */
   readonly names: ReadonlySet<string>
 }
 
 const NOTHING: Connection = { close: false, keepAlive: false, upgrade: false, names: new Set() }
 
-/** The usual values, so that most heads need no parsing. */
+/** Fast path: precomputed results for the most common values. */
 const USUAL: ReadonlyMap<string, Connection> = new Map([
   ['close', { ...NOTHING, close: true }],
   ['Close', { ...NOTHING, close: true }],
@@ -22,7 +22,7 @@ const USUAL: ReadonlyMap<string, Connection> = new Map([
   ['Upgrade', { ...NOTHING, upgrade: true }],
 ])
 
-/** Reads all Connection fields of a head. */
+/** Parses all Connection headers of a message. */
 export function readConnection(fields: Readonly<Fields>): Connection {
   const first = fieldValue(fields, 'connection')
   if (first === undefined) return NOTHING
@@ -37,7 +37,7 @@ export function readConnection(fields: Readonly<Fields>): Connection {
   }
 }
 
-/** Whether the connection stays open after the message (RFC 9112 §9.3). */
+/** Whether the connection is kept alive after the message (RFC 9112 §9.3). */
 export function staysOpen(fields: Readonly<Fields>, minorVersion: number): boolean {
   const { close, keepAlive } = readConnection(fields)
   return minorVersion === 1 ? !close : keepAlive

@@ -1,19 +1,20 @@
 import { COMMA, isBlank, skipBlanks, trimBlanks } from './characters.ts'
 
 /**
- * Header fields in the form of Node's `rawHeaders`: name, value, name, value, … in the order and
- * case received.
+ * HTTP headers in the format of Node's `rawHeaders`: a flat array of alternating names and values,
+ * in their original order and case.
  *
  *     [ 'Host', 'a.example', 'accept', 'text/html', 'Accept', 'text/plain' ]
  *
- * Fields are not merged, so that they can be forwarded unchanged. A lookup walks over all of them,
- * which costs less than building a map for the dozen fields of a typical message.
+ * Duplicate headers are not merged, so they can be forwarded unchanged. Lookups are linear scans,
+ * which is cheaper than building a map for the dozen headers of a typical message.
  */
 export type Fields = string[]
 
 /**
- * Whether `name` equals `lowerName` in any case. Most comparisons end at the length or the first
- * letter; a lower-case copy of each name would cost more than all other work on a head.
+ * Compares `name` with `lowerName` case-insensitively, without allocating. Most comparisons fail on
+ * the length or first letter; lowercasing every name would cost more than all other head
+ * processing.
  */
 export function isField(name: string, lowerName: string): boolean {
   const { length } = lowerName
@@ -32,7 +33,7 @@ const UPPER_A = 0x41
 const UPPER_Z = 0x5a
 const TO_LOWER = 0x20
 
-/** The value of the first field of that name. */
+/** Returns the value of the first header with the given name. */
 export function fieldValue(fields: Readonly<Fields>, lowerName: string): string | undefined {
   for (let i = 0; i < fields.length; i += 2) {
     if (isField(fields[i] as string, lowerName)) return fields[i + 1]
@@ -40,7 +41,7 @@ export function fieldValue(fields: Readonly<Fields>, lowerName: string): string 
   return undefined
 }
 
-/** The values of all fields of that name, in order. */
+/** Returns the values of all headers with the given name, in order. */
 export function fieldValues(fields: Readonly<Fields>, lowerName: string): string[] {
   const values: string[] = []
   for (let i = 0; i < fields.length; i += 2) {
@@ -49,7 +50,7 @@ export function fieldValues(fields: Readonly<Fields>, lowerName: string): string
   return values
 }
 
-/** The number of fields with that name. */
+/** Counts the headers with the given name. */
 export function fieldCount(fields: Readonly<Fields>, lowerName: string): number {
   let count = 0
   for (let i = 0; i < fields.length; i += 2) {
@@ -58,7 +59,7 @@ export function fieldCount(fields: Readonly<Fields>, lowerName: string): number 
   return count
 }
 
-/** The fields without those of that name. */
+/** Returns a copy of `headers` with every header of the given name removed. */
 export function withoutField(fields: Readonly<Fields>, lowerName: string): Fields {
   const kept: Fields = []
   for (let i = 0; i < fields.length; i += 2) {
@@ -69,8 +70,8 @@ export function withoutField(fields: Readonly<Fields>, lowerName: string): Field
 }
 
 /**
- * The members of a comma-separated field in all its lines, in lower case. Empty ones are skipped
- * at no more cost than other bytes: a value may consist of commas (RFC 9110 §5.6.1.2).
+ * Returns the lowercased items of a comma-separated list header, across all its occurrences. Empty
+ * items are skipped cheaply, because a value may consist entirely of commas (RFC 9110 §5.6.1.2).
  */
 export function listMembers(fields: Readonly<Fields>, lowerName: string): string[] {
   const members: string[] = []
@@ -89,26 +90,29 @@ export function listMembers(fields: Readonly<Fields>, lowerName: string): string
   return members
 }
 
-/** String.trim would also remove 0xa0, which is text here, not a blank (RFC 9110 §5.6.3). */
+/**
+ * Trims SP and HTAB. `String.trim` would also strip 0xa0, which is not whitespace in HTTP (RFC 9110
+ * §5.6.3).
+ */
 export function withoutBlanks(text: string): string {
   const start = skipBlanks(text, 0)
   return text.slice(start, trimBlanks(text, start, text.length))
 }
 
-/** The rest of a request line: two blanks, `HTTP/1.1` and the line end. */
+/** Fixed overhead of a request line: two spaces, `HTTP/1.1` and the CRLF. */
 const REQUEST_LINE_BYTES = 12
-/** The rest of a field line: colon, blank and the line end. */
+/** Fixed overhead of a header line: colon, space and CRLF. */
 const FIELD_LINE_BYTES = 4
 const LINE_END_BYTES = 2
 
-/** The length of a request's head in bytes. */
+/** Returns the serialized size of a request head in bytes. */
 export function requestHeadBytes(method: string, target: string, fields: Readonly<Fields>): number {
   const lines = (fields.length / 2) * FIELD_LINE_BYTES
   const requestLine = method.length + target.length + REQUEST_LINE_BYTES
   return requestLine + textBytes(fields) + lines + LINE_END_BYTES
 }
 
-/** The length of all names and values. */
+/** Returns the total length of all header names and values. */
 export function textBytes(fields: Readonly<Fields>): number {
   let bytes = 0
   for (const text of fields) bytes += text.length

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { wantsUpgrade, withoutHopByHop } from './hop-by-hop.ts'
 
-test('withoutHopByHop: drops fields of this hop and keeps the others in order and case', () => {
+test('withoutHopByHop: drops hop-by-hop headers and preserves the order and case of the rest', () => {
   const fields = [
     ['Host', 'a'],
     ['connection', 'keep-alive'],
@@ -17,7 +17,7 @@ test('withoutHopByHop: drops fields of this hop and keeps the others in order an
   expect(withoutHopByHop(fields)).toEqual(['Host', 'a', 'X-Other', 'b', 'X-Other', 'c'])
 })
 
-test('withoutHopByHop: drops fields that any Connection field names', () => {
+test('withoutHopByHop: drops headers listed in any Connection header', () => {
   const fields = [
     'Connection',
     'close, X-One',
@@ -31,7 +31,7 @@ test('withoutHopByHop: drops fields that any Connection field names', () => {
   expect(withoutHopByHop([...fields, 'X-Three', 'c'])).toEqual(['X-Three', 'c'])
 })
 
-test('withoutHopByHop: keeps the fields of `keep` even if Connection names them', () => {
+test('withoutHopByHop: keeps headers exempted by `keep` even if Connection lists them', () => {
   const fields = [
     'X-Forwarded-For',
     '1.2.3.4',
@@ -46,18 +46,18 @@ test('withoutHopByHop: keeps the fields of `keep` even if Connection names them'
   ])
 })
 
-test('withoutHopByHop: drops fields of this hop even if `keep` names them', () => {
+test('withoutHopByHop: drops standard hop-by-hop headers even if `keep` exempts them', () => {
   expect(withoutHopByHop(['Upgrade', 'x', 'HTTP2-Settings', 'x'], () => true)).toEqual([])
 })
 
-test('withoutHopByHop: keeps framing fields and Host even if Connection names them', () => {
+test('withoutHopByHop: keeps framing headers and Host even if Connection lists them', () => {
   const fields = ['Host', 'a', 'Content-Length', '5', 'Trailer', 'X-Sum']
   expect(withoutHopByHop([...fields, 'Connection', 'host, content-length, trailer'])).toEqual(
     fields,
   )
 })
 
-test('withoutHopByHop: reduces TE to one `trailers`, even if Connection names it', () => {
+test('withoutHopByHop: reduces TE to a single `trailers`, even if Connection lists TE', () => {
   expect(
     withoutHopByHop([
       'TE',
@@ -73,13 +73,13 @@ test('withoutHopByHop: reduces TE to one `trailers`, even if Connection names it
   expect(withoutHopByHop(['TE', 'gzip;q=0.5'])).toEqual([])
 })
 
-test('withoutHopByHop: does not change its argument', () => {
+test('withoutHopByHop: does not mutate its argument', () => {
   const fields = ['Connection', 'close', 'A', 'b']
   expect(withoutHopByHop(fields)).not.toBe(fields)
   expect(fields).toEqual(['Connection', 'close', 'A', 'b'])
 })
 
-test('wantsUpgrade: requires `upgrade` in Connection', () => {
+test('getUpgradeProtocols: requires `upgrade` in Connection', () => {
   expect(wantsUpgrade(['Upgrade', 'WebSocket', 'Connection', 'keep-alive, UPGRADE'])).toBe(
     'WebSocket',
   )
@@ -89,7 +89,7 @@ test('wantsUpgrade: requires `upgrade` in Connection', () => {
   expect(wantsUpgrade(['Upgrade', '', 'Connection', 'upgrade'])).toBeUndefined()
 })
 
-test('wantsUpgrade: removes h2c and its drafts and keeps other protocols', () => {
+test('getUpgradeProtocols: removes h2c and its drafts and keeps other protocols', () => {
   const asked = (protocols: string) => wantsUpgrade(['Connection', 'Upgrade', 'Upgrade', protocols])
   expect(asked('h2c')).toBeUndefined()
   expect(asked('H2C')).toBeUndefined()

@@ -1,7 +1,7 @@
 import { readConnection } from './connection.ts'
 import { type Fields, fieldValues, isField, listMembers } from './fields.ts'
 
-/** The fields that manage a connection (RFC 9110 §7.6.1). HTTP/2 has none (RFC 9113 §8.2.2). */
+/** Connection-specific headers (RFC 9110 §7.6.1), which HTTP/2 forbids (RFC 9113 §8.2.2). */
 export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
@@ -11,15 +11,15 @@ export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The fields that a proxy never passes on. Where the RFC leaves a choice, this follows
+ * Hop-by-hop headers, which a proxy never forwards. Where the RFC leaves a choice, this follows
  * Go's httputil.ReverseProxy, which the Go Piko uses:
  *
  * - Proxy-Authenticate and Proxy-Authorization are dropped: they are for this proxy (§11.7).
  * - Trailer is kept, because trailers are forwarded (§6.6.2).
  * - TE is reduced to `trailers`, because trailers are forwarded (§10.1.4).
  *
- * HTTP2-Settings is dropped even if Connection does not name it: it belongs to an upgrade to h2c
- * (RFC 7540 §3.2.1), which is never forwarded.
+ * HTTP2-Settings is dropped even if Connection does not list it, because it is part of an h2c
+ * upgrade (RFC 7540 §3.2.1), which is never forwarded.
  */
 export const HOP_BY_HOP_FIELDS: readonly string[] = [
   ...CONNECTION_FIELDS,
@@ -28,7 +28,7 @@ export const HOP_BY_HOP_FIELDS: readonly string[] = [
   'proxy-authorization',
 ]
 
-/** The names by their length, which excludes most fields without a comparison. */
+/** Hop-by-hop header names indexed by length, so that most headers need no string comparison. */
 const BY_LENGTH: readonly (readonly string[])[] = Array.from(
   { length: Math.max(...HOP_BY_HOP_FIELDS.map(({ length }) => length)) + 1 },
   (_, length) => HOP_BY_HOP_FIELDS.filter((name) => name.length === length),
@@ -41,16 +41,16 @@ function isHopByHop(name: string): boolean {
 }
 
 /**
- * Fields that are kept even if Connection names them: without its length a body would be read as a
- * second message, and without its Host a request would reach another service.
+ * Headers that are kept even if Connection lists them. Without Content-Length the body would be
+ * parsed as a second message, and without Host the request would reach a different service.
  */
 const NEVER_NAMED_AWAY: ReadonlySet<string> = new Set(['content-length', 'host', 'trailer'])
 
 const KEEP_NONE = (): boolean => false
 
 /**
- * The fields without those of this hop: the ones above and the ones that Connection names. `keep`
- * returns whether a lower-case name is kept even if Connection names it.
+ * Returns the headers minus the hop-by-hop ones: the standard set above and any listed in
+ * Connection. `keep` can exempt a header (by lowercase name) that Connection lists.
  */
 export function withoutHopByHop(
   fields: Readonly<Fields>,
@@ -72,8 +72,9 @@ export function withoutHopByHop(
 }
 
 /**
- * The protocols in Upgrade, if Connection lists `upgrade` (§7.8). h2c is removed: the requests
- * after it would bypass all checks here (RFC 9113 §3.1 has withdrawn it).
+ * Returns the protocols in the Upgrade header if Connection lists `upgrade` (§7.8). h2c is filtered
+ * out, because requests sent after that upgrade would bypass all of the proxy's checks (RFC 9113
+ * §3.1 deprecates it).
  */
 export function wantsUpgrade(fields: Readonly<Fields>): string | undefined {
   if (!readConnection(fields).upgrade) return undefined
@@ -88,7 +89,7 @@ function withoutH2c(protocols: string): string {
   return others.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')
 }
 
-/** Whether Connection names the field and the field may be dropped. */
+/** Whether the header is listed in Connection and is not exempt from removal. */
 function isNamed(
   name: string,
   names: ReadonlySet<string>,

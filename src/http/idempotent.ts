@@ -7,10 +7,10 @@ const IDEMPOTENT: ReadonlySet<string> = new Set([
   'DELETE',
 ])
 
-/** A node keeps so many bytes of a request's body, to send them again. */
+/** How many bytes of a request body a node buffers so that it can retry the request. */
 export const REPEATED_BYTES_MAX = 64 * 1024
 
-/** Whether two requests with this method have the same effect as one (RFC 9110 §9.2.2). */
+/** Whether the method is idempotent (RFC 9110 §9.2.2). */
 export function isIdempotent(method: string): boolean {
   return IDEMPOTENT.has(method)
 }

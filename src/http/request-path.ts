@@ -1,35 +1,43 @@
 /**
- * The path of a request as rules see it. Services differ in how they read some paths: they resolve
- * `..`, merge `//`, cut at `;`, decode twice, or take `\` for `/`. Only the segments before the
- * first such place are certain, and none if the rest may lead upwards:
+ * A request path, parsed for rule matching. Services normalize paths differently: they may resolve
+ * `..`, merge `//`, truncate at `;`, decode twice, or treat `\` as `/`. Only the segments before
+ * the first ambiguous one are trusted, and none are if the remainder could traverse to a parent:
  *
  *     /api/v1/caf%C3%A9    api, v1, café
- *     /api/a%2Fb/c         api, and then anything
+ *     /api/a%2Fb/c         api, followed by anything
  *     /api/%2e%2e/admin    anything
  */
 export interface RequestPath {
-  /** Decoded. */
+  /** The unambiguous leading segments, percent-decoded. */
   readonly segments: readonly string[]
-  /** Anything may follow them. */
+  /** True if the rest of the path is ambiguous, so `segments` may be followed by anything. */
   readonly isOdd: boolean
 }
 
-/** A path that may be any path. */
+/** A fully ambiguous path, which a service could resolve to anything. */
 export const ANY_PATH: RequestPath = { segments: [], isOdd: true }
 
-/** IIS and some PHP frameworks serve the path in these fields in place of that of the request. */
+/** Headers that override the request path in IIS and some PHP frameworks. */
 export const PATH_FIELDS = ['x-original-url', 'x-rewrite-url']
 
-/** Nearly all paths: nothing to decode, and no segment is empty or ends in a dot. */
+/**
+ * Fast path that matches almost all paths: no escapes, and no segment is empty or ends in a dot.
+ */
 const PLAIN = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
 
-/** In a decoded segment. Windows drops dots and blanks at the end of a name, and reads `::`. */
+/**
+ * Matches a decoded segment that services interpret differently. For example, Windows strips
+ * trailing dots and spaces from file names and gives `::` a special meaning.
+ */
 const ODD = /[/\\;?#%\p{C}]|::|^\s|[.\s]$|^$/u
 
-/** In decoded text: two dots, an escape that may be decoded again, or what a service may drop. */
+/**
+ * Matches decoded text that could become a path traversal: two dots, an escape that may be decoded
+ * again, or a control character that a service may strip.
+ */
 const MAY_CLIMB = /\.\s*\.|%[\da-fu%]|\p{C}/iu
 
-/** `target` is in origin form, or `*`. */
+/** Parses the path of a request target, which must be in origin-form or `*`. */
 export function readPath(target: string): RequestPath {
   const query = target.indexOf('?')
   const path = query < 0 ? target : target.slice(0, query)
@@ -37,7 +45,7 @@ export function readPath(target: string): RequestPath {
   const written = segmentsOf(path)
   if (PLAIN.test(path)) return { segments: written, isOdd: false }
   const segments = written.map((segment) => decoded(segment))
-  // Some services turn the wide forms of characters into the usual ones.
+  // Some services normalize full-width characters to their ASCII equivalents.
   const narrow = segments.map((segment) => segment.normalize('NFKC'))
   const odd = narrow.findIndex((segment, i) => ODD.test(segment) || /%2e/i.test(written[i] ?? ''))
   if (odd < 0) return { segments, isOdd: false }
@@ -45,7 +53,10 @@ export function readPath(target: string): RequestPath {
   return { segments: segments.slice(0, odd), isOdd: true }
 }
 
-/** Whether a path is at or below the prefix of a rule; `maybe` if that depends on the service. */
+/**
+ * Whether a path matches a rule's path prefix. Returns `maybe` if that depends on how the service
+ * normalizes the path.
+ */
 export function isBelow(path: RequestPath, prefix: readonly string[]): 'yes' | 'no' | 'maybe' {
   let answer: 'yes' | 'maybe' = 'yes'
   for (const [i, wanted] of prefix.entries()) {
@@ -58,14 +69,14 @@ export function isBelow(path: RequestPath, prefix: readonly string[]): 'yes' | '
   return answer
 }
 
-/** `/a/b` and `/a/b/` have two segments, `/` and '' have none. */
+/** Splits a path into segments. `/a/b` and `/a/b/` have two; `/` and '' have none. */
 export function segmentsOf(path: string): string[] {
   const segments = path.split('/').slice(1)
   if (segments.at(-1) === '') segments.pop()
   return segments
 }
 
-/** Why a text cannot be the `path` of a rule; undefined if it can. */
+/** Validates the `path` of a rule. Returns an error message, or undefined if it is valid. */
 export function prefixError(prefix: string): string | undefined {
   if (prefix === '') return undefined
   if (!prefix.startsWith('/')) return 'path must begin with /'
@@ -75,7 +86,10 @@ export function prefixError(prefix: string): string | undefined {
     : undefined
 }
 
-/** A control character if it is not UTF-8: such bytes may be a long form of any character. */
+/**
+ * Percent-decodes a segment. Invalid UTF-8 could be an overlong encoding of any character, so it
+ * decodes to a control character, which makes the segment ambiguous.
+ */
 function decoded(segment: string): string {
   const escaped = segment.replaceAll(
     /[\x80-\xff]/g,
@@ -88,7 +102,7 @@ function decoded(segment: string): string {
   }
 }
 
-/** Without the differences that some file systems and routers ignore: case and accents. */
+/** Folds case and strips accents, both of which some file systems and routers ignore. */
 function folded(segment: string): string {
   if (/^[ -~]*$/.test(segment)) return segment.toLowerCase()
   return segment.normalize('NFKD').replaceAll(/\p{M}/gu, '').toUpperCase().toLowerCase()

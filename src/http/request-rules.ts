@@ -1,6 +1,6 @@
 import { isField } from './fields.ts'
 
-/** Why a request is refused before it is processed. Its connection closes after the response. */
+/** Why a request is rejected before processing. The connection is closed after the response. */
 export interface RequestViolation {
   readonly status: 400 | 431
   readonly error: string
@@ -8,7 +8,7 @@ export interface RequestViolation {
 
 export const TOO_MANY_FIELDS: RequestViolation = { status: 431, error: 'too many header fields' }
 
-/** The fields that determine a request's framing and host, as received. */
+/** Collects and validates the headers that determine a request's framing and host. */
 export class DecidingFields {
   host = ''
   contentLength: string | undefined
@@ -16,13 +16,15 @@ export class DecidingFields {
   private transferEncodings = 0
   private transferEncoding = ''
 
-  /** The framing of the body. Valid only if `error` returns undefined. */
+  /** The body framing. Only meaningful if `validate` returns undefined. */
   get body(): 'none' | 'length' | 'chunked' {
     if (this.transferEncodings > 0) return 'chunked'
     return this.contentLength === undefined || this.contentLength === '0' ? 'none' : 'length'
   }
 
-  /** Compares the length first, which excludes nearly every field. */
+  /**
+   * Records one header. Switching on the name length rules out almost all other headers cheaply.
+   */
   note(name: string, value: string): void {
     switch (name.length) {
       case 4:
@@ -42,7 +44,7 @@ export class DecidingFields {
     }
   }
 
-  /** The rule that the fields violate. */
+  /** Returns an error message if the recorded headers are invalid. */
   error(minorVersion: number): string | undefined {
     return this.framingError() ?? this.hostError(minorVersion)
   }
@@ -75,7 +77,7 @@ export function isHost(host: string): boolean {
   return /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._~!$&'()*+;=%-]+)(?::\d{0,5})?$/.test(host)
 }
 
-/** Turns a target in absolute-form into origin-form and a host (RFC 9112 §3.2.2). */
+/** Converts an absolute-form request target to origin-form plus a host (RFC 9112 §3.2.2). */
 export function originForm(
   method: string,
   url: string,

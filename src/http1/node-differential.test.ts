@@ -73,7 +73,7 @@ function ourRequest(bytes: Uint8Array, pieceBytes = bytes.length): Read | undefi
       head: ({ method, target, minorVersion, fields }) => {
         message.line = [method, target, `1.${minorVersion}`]
         message.fields = fields
-        // The rules for targets and Host are the caller's.
+        // Validating the target and Host is up to the caller.
         isSound = !(
           parseRequestHead(
             formatRequestHead({ method, target, minorVersion, fields }).slice(0, -2),
@@ -110,7 +110,7 @@ function ourResponse(bytes: Uint8Array, method: string): Read | undefined {
   return body.complete ? { message: { line, fields: head.fields, ...body }, rest } : undefined
 }
 
-/** A connection whose peer has sent `bytes`, closed its direction, and reads everything. */
+/** A connection whose peer has sent `bytes`, half-closed, and reads everything. */
 function connectionWith(bytes: Uint8Array): Duplex {
   const duplex = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() })
   duplex.push(bytes)
@@ -121,7 +121,7 @@ function connectionWith(bytes: Uint8Array): Duplex {
 const closed = (duplex: Duplex) =>
   new Promise<void>((resolve) => duplex.once('close', () => resolve()))
 
-/** Without the fields that are dropped from trailers here. */
+/** Removes the fields that our parser drops from trailers. */
 function trailing(fields: Fields): Fields {
   return fields.filter((_, i) => mayTrail((fields[i - (i % 2)] as string).toLowerCase()))
 }
@@ -139,7 +139,7 @@ function record(incoming: IncomingMessage, line: Message['line']): Message {
   return message
 }
 
-/** The requests that Node's server reads, and its error code if it refused one. */
+/** Returns the requests that Node's server parses, and its error code if it rejected one. */
 async function nodeRequests(bytes: Uint8Array, insecureHTTPParser = false) {
   const seen: Message[] = []
   let code = ''
@@ -168,7 +168,7 @@ async function nodeRequests(bytes: Uint8Array, insecureHTTPParser = false) {
   return { seen, code }
 }
 
-/** The response that Node's client reads, and its error code if it refused it. */
+/** Returns the response that Node's client parses, and its error code if it rejected it. */
 async function nodeResponse(bytes: Uint8Array, method: string, insecureHTTPParser = false) {
   const connection = connectionWith(bytes)
   let seen: Message | undefined
@@ -241,14 +241,14 @@ function damage(text: string, edits: Edits): string {
 }
 
 /**
- * Errors of Node for messages that are accepted here. They are harmless: no parser reads these
- * messages differently.
+ * Node's errors for messages that our parser accepts. They are harmless, because no parser
+ * interprets these messages differently.
  */
 const NODE_REFUSES_MORE = new Set([
-  'HPE_INVALID_METHOD', // it accepts a fixed list of methods
-  'HPE_INVALID_URL', // it refuses raw UTF-8, which Go forwards in queries
-  'HPE_INVALID_CONTENT_LENGTH', // it refuses a tab after the digits, which is OWS
-  'HPE_CLOSED_CONNECTION', // it refuses a message after HTTP/1.0 or Connection: close
+  'HPE_INVALID_METHOD', // Node accepts only a fixed list of methods
+  'HPE_INVALID_URL', // Node rejects raw UTF-8, which Go forwards in queries
+  'HPE_INVALID_CONTENT_LENGTH', // Node rejects a tab after the digits, which is OWS
+  'HPE_CLOSED_CONNECTION', // Node rejects a message after HTTP/1.0 or Connection: close
 ])
 
 /**
@@ -259,7 +259,7 @@ function isTabBehindCoding(message: string): boolean {
   return /: *chunked *\t[ \t]*\r?\n/i.test(message)
 }
 
-/** Node refuses a message with framing fields in the trailers, which are dropped here. */
+/** Node rejects a message with framing fields in its trailers, which our parser drops. */
 function isFramingInTrailers(code: string, message: string): boolean {
   const trailer =
     /\r\n0+[ \t]*(?:;[^\r]*)?\r\n(?:[^\r]+\r\n)*(?:content-length|transfer-encoding):/i
@@ -276,7 +276,7 @@ const requestTextArb = fc
     return lines.join('\r\n')
   })
 
-test('parseRequestHead: Node reads accepted requests in the same way', async () => {
+test("parseRequestHead: Node's parser agrees on every accepted request", async () => {
   let compared = 0
   await fc.assert(
     fc.asyncProperty(requestTextArb, editsArb, fc.nat(40), async (text, edits, size) => {
@@ -316,7 +316,7 @@ const responseTextArb = fc
     return informational + [`HTTP/1.1 ${status}`, ...fields, ...rest].join('\r\n')
   })
 
-test('parseResponseHead: Node reads accepted responses with the same fields and body', async () => {
+test("parseResponseHead: Node's parser yields the same headers and body for every accepted response", async () => {
   let compared = 0
   const methodArb = fc.constantFrom('GET', 'GET', 'HEAD')
   await fc.assert(
@@ -336,7 +336,7 @@ test('parseResponseHead: Node reads accepted responses with the same fields and 
   expect(compared).toBeGreaterThan(RUNS / 10)
 })
 
-/** The final response as a ResponseReader reads it, in pieces of `size` bytes. */
+/** Parses the final response with a ResponseReader, in chunks of `size` bytes. */
 function ourTolerantResponse(bytes: Uint8Array, method: string, size: number) {
   let head: ResponseHead | undefined
   let body = ''
@@ -369,7 +369,7 @@ const irregularityArb = fc.constantFrom(
   (text: string) => text.replace(/\r\n[0-9A]\r\n/g, (size) => `${size.slice(0, 3)} \t \r\n`),
 )
 
-test('ResponseReader: Node reads repaired responses in the same way', async () => {
+test("ResponseReader: Node's parser agrees on every repaired response", async () => {
   let compared = 0
   let alike = 0
   const methodArb = fc.constantFrom('GET', 'GET', 'HEAD')
@@ -399,7 +399,7 @@ test('ResponseReader: Node reads repaired responses in the same way', async () =
       const line = [head.status, head.reason, '1.1']
       const message = { line, fields: head.fields, body, trailers: [], complete: true }
       expect({ code, seen }).toEqual({ code: '', seen: message })
-      // In lenient mode Node may still refuse the response, but must not read it differently.
+      // In lenient mode Node may still reject the response, but must not parse it differently.
       const lenient = await nodeResponse(bytes, method, true)
       if (lenient.code !== '' || lenient.seen === undefined) return
       if (isTabBehindCoding(textOf(bytes))) return

@@ -29,7 +29,7 @@ function reader({ refusesAt = '' } = {}) {
   return { requests, events }
 }
 
-/** Reads all requests in the pieces, one after the other, as a connection does. */
+/** Parses all requests in the given chunks in sequence, as a connection does. */
 function readAll(pieces: readonly string[], refusesAt?: string) {
   const { requests, events } = reader(refusesAt === undefined ? {} : { refusesAt })
   for (const piece of pieces) {
@@ -42,7 +42,7 @@ function readAll(pieces: readonly string[], refusesAt?: string) {
   return { events, code: requests.violation?.code }
 }
 
-test('RequestReader: requests with each kind of body, one after the other', () => {
+test('RequestReader: parses consecutive requests with each kind of body framing', () => {
   expect(readAll([GET + POST + CHUNKED]).events).toEqual([
     'GET /a none',
     'end ',
@@ -55,11 +55,11 @@ test('RequestReader: requests with each kind of body, one after the other', () =
   ])
 })
 
-test('RequestReader: empty lines in front of a request are skipped', () => {
+test('RequestReader: skips empty lines before a request', () => {
   expect(readAll([`${POST}\r\n`, `\r\n${GET}`]).events).toContain('GET /a none')
 })
 
-test('RequestReader: bytes behind a request stay unread', () => {
+test('RequestReader: leaves the bytes after a request unparsed', () => {
   const { requests, events } = reader()
   const rest = requests.push(Buffer.from(GET + POST))
   expect(Buffer.from(rest).toString()).toBe(POST)
@@ -73,7 +73,7 @@ test.each([
   ['two-framings', POST.replace('\r\n\r\n', '\r\nTransfer-Encoding: chunked\r\n\r\n')],
   ['bad-chunk', CHUNKED.replace('2\r\n', 'x\r\n')],
   ['head-too-large', `GET / HTTP/1.1\r\nX: ${'x'.repeat(2_000)}`],
-])('RequestReader: stops for good at %s', (code, bytes) => {
+])('RequestReader: stops permanently on %s', (code, bytes) => {
   const { requests, events } = reader()
   requests.push(Buffer.from(bytes, 'latin1'))
   const before = [...events]
@@ -82,11 +82,11 @@ test.each([
   expect(events).toEqual(before)
 })
 
-test('RequestReader: after stop, neither the body nor anything behind it is read', () => {
+test('RequestReader: parses neither the body nor later requests after stop()', () => {
   expect(readAll([POST + GET], '/b')).toEqual({ events: ['POST /b length'], code: undefined })
 })
 
-test('RequestReader: the events do not depend on how the bytes are cut', () => {
+test('RequestReader: emits the same events however the input is split', () => {
   const joined = (events: readonly string[]) =>
     events.join('|').replaceAll(/(?<=[a-e])\|(?=[a-e])/g, '')
   const message = fc.constantFrom(GET, POST, CHUNKED, 'GET / HTTP/1.1\r\nX\r\n\r\n', 'GET\n\n')

@@ -11,9 +11,9 @@ import { HeadReader } from './head/head-reader.ts'
 import type { DecodeLatin1 } from './head/head-reader.ts'
 import { HttpViolation } from './head/violation.ts'
 
-/** The parts of a request, in order. */
+/** Receives the parts of a request in order. */
 export interface RequestHandler extends BodyHandler {
-  /** The caller checks the target and Host. */
+  /** The request target and Host are not validated yet; that is up to the handler. */
   head(head: RequestHead, framing: BodyFraming): void
 }
 
@@ -26,13 +26,13 @@ const NOTHING = new Uint8Array(0)
 const NO_TRAILERS: Fields = []
 
 /**
- * Reads the requests of a connection, one at a time:
+ * Parses the requests on a connection, one at a time:
  *
  *     push ──▶ head ──▶ body ──▶ done ──next()──▶ head …
  *                └────────┴─ violation, stop() ─▶ stopped
  *
- * The reader stops for good at the first violation. Bytes after a request are returned unread, so
- * that nothing after a refused request is ever interpreted.
+ * The reader stops permanently at the first violation. Bytes after a request are returned unparsed,
+ * so nothing that follows a rejected request is ever interpreted.
  */
 export class RequestReader {
   private readonly handler: RequestHandler
@@ -40,13 +40,13 @@ export class RequestReader {
   private readonly heads: HeadReader
   private state: 'head' | 'body' | 'done' | 'stopped' = 'head'
   private body: BodyDecoder | undefined
-  /** The first bytes of a head have arrived, and not all of it. */
+  /** True while a head has been partially received. */
   isInHead = false
-  /** The head of the request that is being read, or was refused. */
+  /** The head of the request that is being read or was rejected. */
   lastHead: RequestHead | undefined
-  /** Why the reader has stopped; undefined after `stop`. */
+  /** The violation that stopped the reader. Undefined if `stop` stopped it. */
   violation: HttpViolation | undefined
-  /** While a chunk is read: its bytes after the head. They belong to the body or follow it. */
+  /** During `push`, the number of bytes in the chunk after the head (body or pipelined data). */
   unreadBytes = 0
 
   constructor(handler: RequestHandler, options: RequestReaderOptions) {
@@ -55,34 +55,33 @@ export class RequestReader {
     this.heads = new HeadReader(options.headBytesMax, options.decodeLatin1)
   }
 
-  /** Reads a chunk. Returns the bytes after the request. */
+  /** Parses a chunk. Returns any bytes after the end of the request. */
   push(chunk: Uint8Array): Uint8Array {
-    assert(this.state !== 'done', 'a request is read after next()')
+    assert(this.state !== 'done', 'next() must be called before reading another request')
     const after = this.read(chunk)
     this.unreadBytes = 0
     return after
   }
 
-  /** Makes the reader ready for the next request. */
+  /** Resets the reader for the next request. */
   next(): void {
-    assert(this.state === 'done', 'the last request was read to its end')
+    assert(this.state === 'done', 'the previous request must have been read completely')
     this.state = 'head'
     this.body = undefined
     this.lastHead = undefined
     this.heads.reset()
   }
 
-  /** Reads nothing more: the connection closes. */
+  /** Stops parsing permanently, because the connection is closing. */
   stop(): void {
     this.state = 'stopped'
   }
 
-  /** Whether a request was read to its end, and `next` was not called. */
+  /** True after a complete request, until `next` is called. */
   get isDone(): boolean {
     return this.state === 'done'
   }
 
-  /** Whether nothing more is read. */
   get isStopped(): boolean {
     return this.state === 'stopped'
   }
@@ -107,7 +106,7 @@ export class RequestReader {
       return progress.rest
     }
     if (progress.kind === 'violation') this.refuse(progress.violation)
-    // Another protocol, such as TLS, may never send the end of a head.
+    // Fail early on another protocol, such as TLS, which may never send a head terminator.
     else if (!this.isInHead && !isTokenByte(chunk[start])) {
       this.refuse(new HttpViolation('bad-request-line'))
     }
@@ -125,7 +124,7 @@ export class RequestReader {
     if (hasBody) this.body = this.decoderOf(framing)
     this.state = 'body'
     this.handler.head(head, framing)
-    // The handler may have refused the request.
+    // The handler may have rejected the request.
     if (hasBody || this.state !== 'body') return
     this.state = 'done'
     this.handler.end(NO_TRAILERS)
@@ -152,7 +151,7 @@ export class RequestReader {
   }
 }
 
-/** Old clients send an empty line after a body (RFC 9112 §2.2). */
+/** Skips leading CRs and LFs. Legacy clients send an empty line after a body (RFC 9112 §2.2). */
 function skipLineEnds(chunk: Uint8Array): number {
   let at = 0
   while (chunk[at] === CR || chunk[at] === LF) at += 1

@@ -2,11 +2,11 @@ import { COLON, isBlank, skipBlanks, skipClass, TOKEN, trimBlanks } from '../htt
 import { type Fields, isField } from '../http/fields.ts'
 
 /**
- * Some old services write malformed heads that have only one meaning. This file converts them to
- * the form of RFC 9112, which the strict parser then reads.
+ * Some legacy services send response heads that are malformed but unambiguous. This file normalizes
+ * them to RFC 9112 syntax, so that the strict parser can read them.
  */
 
-/** Fields that determine where a message ends. Irregularities in them are never repaired. */
+/** Fields that determine where a message ends. Malformed syntax in them is never repaired. */
 const DECIDING: ReadonlySet<string> = new Set([
   'connection',
   'content-length',
@@ -14,22 +14,24 @@ const DECIDING: ReadonlySet<string> = new Set([
   'upgrade',
 ])
 
-/** A refused head after its repair. */
+/** The result of repairing a head that the strict parser rejected. */
 export interface MendedHead {
-  /** The lines, each with a CRLF. */
+  /** The repaired lines, each terminated by CRLF. */
   readonly text: string
   /**
-   * The rest of the refused text, which belongs to the body. Undefined if the head was all of it.
+   * The input after the end of the head, which belongs to the body. Undefined if the head took up
+   * the whole input.
    */
   readonly after: string | undefined
-  /** Whether a line, or the empty line after them, ended with LF alone. */
+  /** Whether any line, including the terminating empty line, ended with a bare LF. */
   readonly hadBareLineFeed: boolean
 }
 
 /**
- * Repairs line ends without CR (RFC 9112 §2.2), folded values (§5.2: each fold becomes a space) and
- * blanks before a colon (§5.1). Returns undefined if a fold or blank is in a deciding field, or a
- * fold has no value before it. The result may still be malformed in other ways.
+ * Repairs bare LF line endings (RFC 9112 §2.2), obsolete line folding (§5.2: each fold becomes a
+ * space) and whitespace before a colon (§5.1). Returns undefined if the fold or whitespace is in a
+ * framing field, or if a continuation line has no field to continue. The result may still be
+ * malformed in other ways.
  */
 export function mendResponseHead(text: string): MendedHead | undefined {
   const end = /\n\r?\n/.exec(text)
@@ -56,7 +58,7 @@ export function mendResponseHead(text: string): MendedHead | undefined {
   return { text: mended.join(''), after, hadBareLineFeed }
 }
 
-/** Merges equal copies of Content-Length (RFC 9110 §8.6). Returns undefined if they differ. */
+/** Merges identical Content-Length fields (RFC 9110 §8.6). Returns undefined if they differ. */
 export function mergedLengths(fields: Readonly<Fields>): Fields | undefined {
   const kept: Fields = []
   let length: string | undefined

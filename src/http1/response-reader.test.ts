@@ -8,7 +8,7 @@ const bytesOf = (text: string) => Uint8Array.from(text, (letter) => letter.charC
 const decodeLatin1 = (bytes: Uint8Array, start: number, end: number) =>
   String.fromCharCode(...bytes.subarray(start, end))
 
-/** Reads a text in pieces of these sizes and returns the result. */
+/** Parses a string in chunks of the given sizes and returns the result. */
 function read(text: string, options: Partial<ResponseReaderOptions> = {}, sizes: number[] = []) {
   const events: string[] = []
   let body = ''
@@ -39,7 +39,7 @@ function read(text: string, options: Partial<ResponseReaderOptions> = {}, sizes:
 
 const FINAL = 'HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc'
 
-test('ResponseReader: reads a response equally in any pieces', () => {
+test('ResponseReader: parses a response the same however the input is split', () => {
   const text =
     'HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\nHTTP/1.1 200 OK\r\n' +
     'Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nX: y\r\n\r\nbehind'
@@ -63,7 +63,7 @@ test('ResponseReader: interim responses precede the final one', () => {
   expect(events).toEqual(['interim 100', 'interim 102', '200 length', 'end'])
 })
 
-test('ResponseReader: accepts 64 interim responses and refuses one more', () => {
+test('ResponseReader: accepts 64 interim responses and rejects the 65th', () => {
   const interim = 'HTTP/1.1 102 X\r\n\r\n'
   expect(read(interim.repeat(64) + FINAL).ending).toBe('complete')
   expect(read(interim.repeat(65) + FINAL).code).toBe('too-many-informational')
@@ -82,7 +82,7 @@ test('ResponseReader: accepts a 101 only if the request asked for it', () => {
   expect([unasked.events, unasked.code]).toEqual([[], 'unasked-switch'])
 })
 
-test('ResponseReader: for a client without a 101, the new protocol is the body of a 200', () => {
+test('ResponseReader: delivers an upgraded stream as the body of a 200 if the client cannot receive a 101', () => {
   const mayUpgrade = 'as-body'
   const text = 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\nother'
   const switched = read(text, { mayUpgrade })
@@ -94,14 +94,14 @@ test('ResponseReader: for a client without a 101, the new protocol is the body o
   ])
 })
 
-test('ResponseReader: the end of the source truncates a response with an unfinished body', () => {
+test('ResponseReader: reports truncation on EOF before the end of the body', () => {
   expect(read('').ending).toBe('truncated')
   expect(read('HTTP/1.1 200 OK\r\nContent-Le').ending).toBe('truncated')
   expect(read(FINAL.slice(0, -1)).ending).toBe('truncated')
   expect(read('HTTP/1.1 200 OK\r\n\r\nabc').ending).toBe('complete')
 })
 
-test('ResponseReader: accepts a head of exactly the limit and refuses one byte more', () => {
+test('ResponseReader: accepts a head exactly at the size limit and rejects one byte more', () => {
   const head = (length: number) => `HTTP/1.1 204 X\r\nA: ${'v'.repeat(length - 23)}\r\n\r\n`
   expect(head(200)).toHaveLength(200)
   expect(read(head(200)).ending).toBe('complete')
@@ -121,7 +121,8 @@ test.each([
   [`HTTP/1.1 103 Early Hints\r\nContent-Length: 5\r\n\r\n${FINAL}`, true],
   [FINAL, false],
 ])(
-  'ResponseReader: drops the length of a head without a body and sets bodyMayFollow: %j',
+  'ResponseReader: drops Content-Length from a response that cannot have a body, and sets ' +
+    'bodyMayFollow: %j',
   (text, mayFollow) => {
     const fields: string[][] = []
     const note = (head: { fields: string[] }): void => void fields.push(head.fields)
@@ -136,8 +137,10 @@ test.each([
   },
 )
 
-describe('ResponseReader: malformed responses of old services', () => {
-  /** The result of reading the text at once and byte by byte, which must be equal. */
+describe('ResponseReader: malformed responses from legacy services', () => {
+  /**
+   * Parses the text both at once and byte by byte, checks that the results match, and returns them.
+   */
   const seen = (text: string): unknown => {
     const results = [text.length, 1].map((size) => {
       const told: unknown[] = []
@@ -176,7 +179,7 @@ describe('ResponseReader: malformed responses of old services', () => {
     expect(seen(text)).toEqual([200, fields, 'hi|'])
   })
 
-  test('accepts chunks in HTTP/1.0 and chunk sizes with padding', () => {
+  test('accepts chunked encoding in HTTP/1.0, and whitespace after chunk sizes', () => {
     for (const version of ['1.0', '1.1']) {
       const chunks = '2  \r\nhi\r\n0 \r\n\r\n'
       const text = `HTTP/${version} 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}`
@@ -184,7 +187,7 @@ describe('ResponseReader: malformed responses of old services', () => {
     }
   })
 
-  test('the first empty line ends the head, not one in the body', () => {
+  test('the head ends at the first empty line, not at a later one in the body', () => {
     const body = 'x\r\n\r\nmore'
     const text = `HTTP/1.1 200 OK\nContent-Length: ${body.length}\n\n${body}`
     expect(seen(text)).toEqual([200, ['Content-Length', String(body.length)], `${body}|`])
@@ -232,7 +235,7 @@ describe('ResponseReader: malformed responses of old services', () => {
     ['folds', `${OK}A: b\r\n${' c\r\n'.repeat(250_000)}\r\n`, 200],
     ['short lines', `${OK}${'A:\n'.repeat(9_000)}\n`, 200],
     ['no end', `${OK}${'A:\n'.repeat(400_000)}`, 'head-too-large'],
-  ])('a megabyte of %s is read in linear time', (_name, text, expected) => {
+  ])('a megabyte of %s is parsed in linear time', (_name, text, expected) => {
     let status: unknown
     const decode = (bytes: Uint8Array, start: number, end: number): string =>
       new TextDecoder('latin1').decode(bytes.subarray(start, end))
@@ -295,7 +298,7 @@ describe('ResponseReader: malformed responses of old services', () => {
       `HTTP/1.0 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n`,
       'two-framings',
     ],
-  ])('%s is refused', (_name, text, code) => {
+  ])('%s is rejected', (_name, text, code) => {
     expect(seen(text)).toBe(code)
   })
 })

@@ -16,7 +16,7 @@ import { HttpViolation } from './head/violation.ts'
 export interface ResponseHandler {
   /** A 1xx head before the final one (RFC 9110 §15.2). A 101 is final and arrives as `head`. */
   informational(head: ResponseHead): void
-  /** The final head. After a 101, the following bytes belong to the new protocol. */
+  /** The final head. After a 101, all further bytes belong to the upgraded protocol. */
   head(head: ResponseHead, framing: BodyFraming): void
   /** The next bytes of the body, a view into the chunk that was pushed. */
   data(bytes: Uint8Array): void
@@ -28,11 +28,12 @@ export interface ResponseReaderOptions {
   /** Determines whether a body can follow (RFC 9112 §6.3). */
   readonly requestMethod: string
   /**
-   * Whether the request asked for another protocol. A 101 is refused otherwise. For a client of
-   * HTTP/2, which has no 101, the protocol is the body of a 200, and no other 2xx is accepted.
+   * Whether the request asked for a protocol upgrade; otherwise a 101 is rejected. Use `as-body`
+   * for an HTTP/2 client, which cannot receive a 101: the upgraded stream becomes the body of a 200
+   * response, and any other 2xx is rejected.
    */
   readonly mayUpgrade?: boolean | 'as-body'
-  /** The option of Connection which says that trailers follow a body with a length. */
+  /** The Connection option that signals trailers after a Content-Length body. */
   readonly trailersOption?: string | undefined
   readonly decodeLatin1: DecodeLatin1
   readonly headBytesMax: number
@@ -71,30 +72,30 @@ export class ResponseReader {
     return this.body?.done ?? false
   }
 
-  /** Whether a 101 arrived, so that the connection now uses another protocol. */
+  /** Whether a 101 response has switched the connection to another protocol. */
   get upgraded(): boolean {
     return this.switched
   }
 
   /**
-   * Whether the source may send further bytes of this response, which must not be read as the next
-   * one:
+   * Whether the peer may still send bytes for this response, which must not be parsed as the next
+   * response. That is the case if:
    *
-   * - it announced a body where none can follow (RFC 9110 §8.6);
-   * - a line of the head ended with LF alone: if that LF came from a value, the head continues
-   *   after its supposed end;
-   * - it used a transfer coding with HTTP/1.0, where the framing is faulty (RFC 9112 §6.1).
+   * - the head declared a body although none is allowed (RFC 9110 §8.6);
+   * - a head line ended with a bare LF: if the LF was injected through a field value, the head
+   *   continues past its apparent end;
+   * - an HTTP/1.0 response used Transfer-Encoding, which makes the framing faulty (RFC 9112 §6.1).
    */
   get bodyMayFollow(): boolean {
     return this.isEndUncertain || this.heads.hadBareLineFeed
   }
 
-  /** Why the response was refused. Nothing is read after it. */
+  /** Why the response was rejected. Nothing is parsed after a violation. */
   get violation(): HttpViolation | undefined {
     return this.refused ?? this.body?.violation
   }
 
-  /** Reads a chunk. Returns the bytes after the response or after a 101, else an empty array. */
+  /** Parses a chunk. Returns any bytes after the end of the response or after a 101. */
   push(chunk: Uint8Array): Uint8Array {
     const rest = this.body === undefined ? this.readHeads(chunk) : chunk
     if (this.body === undefined || this.violation !== undefined) return rest
@@ -102,7 +103,7 @@ export class ResponseReader {
     return end === rest.length ? NOTHING : rest.subarray(end)
   }
 
-  /** Reports the end of the source. */
+  /** Signals EOF, and returns whether the response was complete. */
   finish(): 'complete' | 'truncated' {
     return this.body?.finish() ?? 'truncated'
   }
@@ -122,7 +123,8 @@ export class ResponseReader {
   }
 
   /**
-   * Reads a head. Returns the bytes after it. With bare LFs, the head may end before `text` does.
+   * Parses a head, repairing it if necessary, and returns the bytes after it. With bare LFs, the
+   * head may end before `text` does.
    */
   private takeText(text: string, rest: Uint8Array): Uint8Array {
     const parsed = parseResponseHead(text)
@@ -215,7 +217,10 @@ function hasCoding({ fields }: ResponseHead): boolean {
   return fieldValue(fields, 'transfer-encoding') !== undefined
 }
 
-/** The rest of a text that was decoded with the head, with its CRLF, followed by `rest`. */
+/**
+ * Converts text that was decoded past the end of the head back to bytes, restores the CRLF that the
+ * head reader stripped, and appends `rest`.
+ */
 function joined(after: string, rest: Uint8Array): Uint8Array {
   const text = `${after}\r\n`
   const bytes = new Uint8Array(text.length + rest.length)

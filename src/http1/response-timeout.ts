@@ -1,15 +1,18 @@
 import { type Fields, fieldValue } from '../http/fields.ts'
 
-/** How long an agent waits for the beginning of a response by default. */
+/** The default time that an agent waits for a response to start. */
 export const AGENT_TIMEOUT_MS = 120_000
-/** A node waits this much longer, so that the agent's reason arrives first. */
+/**
+ * How much longer a node waits than an agent, so that the agent's more specific error arrives
+ * first.
+ */
 const NODE_LEAD_MS = 10_000
 export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_LEAD_MS
 
-/** The most that a client can ask for. */
+/** Upper bound for a client-requested timeout. */
 const ASKED_MAX_MS = 3_600_000
 
-/** At most eight digits and a unit ("gRPC over HTTP2", Requests). */
+/** The `grpc-timeout` format: up to eight digits and a unit ("gRPC over HTTP2", Requests). */
 const GRPC_TIMEOUT = /^(\d{1,8})([HMSmun])$/
 const UNIT_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -20,20 +23,27 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 1e-6,
 }
 
-/** How long an agent with the `timeout` of `settingMs` waits for the response to a request. */
+/**
+ * Returns the agent's response timeout for a request. `settingMs` is the `timeout` setting, which
+ * `grpc-timeout` can extend only if it has its default value.
+ */
 export function agentTimeoutMs(settingMs: number, fields: Readonly<Fields>): number {
   return settingMs === AGENT_TIMEOUT_MS ? Math.max(settingMs, askedMs(fields)) : settingMs
 }
 
-/** How long a node with the `proxy.timeout` of `settingMs` waits for the response to a request. */
+/**
+ * Returns the node's response timeout for a request. `settingMs` is the `proxy.timeout` setting,
+ * which `grpc-timeout` can extend only if it has its default value.
+ */
 export function nodeTimeoutMs(settingMs: number, fields: Readonly<Fields>): number {
   if (settingMs !== NODE_TIMEOUT_MS) return settingMs
   return Math.max(settingMs, askedMs(fields) + NODE_LEAD_MS)
 }
 
 /**
- * The request's `grpc-timeout`; 0 without a valid one. It never shortens a wait: the client ends
- * its call itself, and must not be able to make a service look late.
+ * Parses the request's `grpc-timeout`, returning 0 if it is missing or invalid. It never shortens a
+ * timeout: the client enforces its own deadline, and must not be able to make a service appear to
+ * time out.
  */
 function askedMs(fields: Readonly<Fields>): number {
   const value = fieldValue(fields, 'grpc-timeout')

@@ -7,7 +7,7 @@ import { parseRequestHead, parseResponseHead } from './head/head-parser.ts'
 import { HeadReader } from './head/head-reader.ts'
 import { HttpViolation, type HttpViolationCode } from './head/violation.ts'
 
-/** Known forms of request and response smuggling. Each is refused with the right code. */
+/** Known request and response smuggling attacks. Each must be rejected with the right code. */
 
 const decodeLatin1 = (bytes: Uint8Array, start: number, end: number) =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1', start, end)
@@ -24,7 +24,7 @@ const responseFraming: Framing = (text) => {
   return head instanceof HttpViolation ? head : responseBodyFraming(head, 'GET')
 }
 
-/** Reads one message to its end. Returns the code of its refusal. */
+/** Parses one whole message and returns the violation code. */
 function refusal(message: string, framingOf: Framing): HttpViolationCode | 'accepted' {
   const bytes = Uint8Array.from(Buffer.from(message, 'latin1'))
   const progress = new HeadReader(16_384, decodeLatin1).push(bytes)
@@ -104,7 +104,7 @@ test.each<[string, string, HttpViolationCode]>([
   ['any two bytes behind a chunk', chunked('5\r\nhelloXX0\r\n\r\n'), 'bad-chunk'],
   ['a last chunk that ends in LF', chunked(`0\r\n\n${SMUGGLED}`), 'bare-line-feed'],
   ['a request in the trailers', chunked(`0\r\n${SMUGGLED}`), 'bad-field-name'],
-])('http1: refuses a request with %s', (_, message, code) => {
+])('http1: rejects a request with %s', (_, message, code) => {
   expect(refusal(message, requestFraming)).toBe(code)
 })
 
@@ -118,7 +118,7 @@ test.each<[string, string, HttpViolationCode]>([
   ['a folded field', answer('Content-Length:', ' 5'), 'folded-line'],
   ['a split reason', `HTTP/1.1 200 O\rK: b\r\n\r\n`, 'control-character'],
   ['a NUL', answer('X: a\0b'), 'control-character'],
-])('http1: refuses a response with %s', (_, message, code) => {
+])('http1: rejects a response with %s', (_, message, code) => {
   expect(refusal(message, responseFraming)).toBe(code)
 })
 

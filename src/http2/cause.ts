@@ -3,43 +3,43 @@ import { ErrorCode } from './frame/frame.ts'
 export type CauseKind =
   /** The peer sent RST_STREAM. */
   | 'peer-reset'
-  /** The peer sent GOAWAY, and did not take the stream or did not finish it. */
+  /** The peer sent GOAWAY, and either did not accept the stream or did not finish it. */
   | 'peer-go-away'
-  /** The peer broke a rule of frames, states or windows. */
+  /** The peer violated a framing, stream state or flow control rule. */
   | 'protocol'
-  /** The peer's message broke a rule of RFC 9113 §8. */
+  /** The peer's message is malformed according to RFC 9113 §8. */
   | 'malformed'
   | 'head-too-large'
-  /** The peer sent far more cheap frames than programs do. Only this kind suggests an attack. */
+  /** The peer exceeded a flood limit. This is the only kind that suggests an attack. */
   | 'flood'
-  /** The stream was evicted for `heldBytesMax` or the budget. */
+  /** The stream was evicted to stay within `heldBytesMax` or the shared buffer budget. */
   | 'held-too-much'
-  /** `writeStallTimeoutMs` has passed. */
+  /** A write made no progress for `writeStallTimeoutMs`. */
   | 'stalled'
-  /** The owner ended it. */
+  /** The local side closed the stream or connection. */
   | 'local'
-  /** The transport ended. */
+  /** The underlying transport closed. */
   | 'lost'
 
 /**
- * The reason for the abnormal end of a stream or a connection. It is no `Error`, because a peer
- * could make this side pay for stack traces.
+ * Why a stream or connection ended abnormally. This is not an `Error`, because a peer could then
+ * make us spend CPU on capturing stack traces.
  */
 export interface Cause {
   readonly kind: CauseKind
-  /** The code of the RST_STREAM or GOAWAY, as sent or received; CANCEL if there was none. */
+  /** The RST_STREAM or GOAWAY error code that was sent or received; CANCEL if there was none. */
   readonly code: number
-  /** A few words for logs. Of the peer's text they quote at most the name of a field. */
+  /** A short description for logs. The only peer-supplied text in it is at most a header name. */
   readonly detail: string
-  /** Set if the connection ended, and the stream with it. */
+  /** Set if the stream ended because the whole connection did. */
   readonly isOfConnection?: true
-  /** Set if the server certainly did not process the request, so that it may be repeated (§8.7). */
+  /** Set if the server definitely did not process the request, so it is safe to retry (§8.7). */
   readonly isUnprocessed?: true
 }
 
 /**
- * The code that a proxy passes on to the other side of a request; undefined if there is none.
- * REFUSED_STREAM stands for every end that is certainly unprocessed, and for no other.
+ * Returns the reset code that a proxy should propagate to the other side of a request, if any. The
+ * result is REFUSED_STREAM if and only if the request is known to be unprocessed.
  */
 export function passedCode({ kind, code, isUnprocessed }: Cause): number | undefined {
   if (isUnprocessed === true) return ErrorCode.refusedStream
@@ -47,8 +47,9 @@ export function passedCode({ kind, code, isUnprocessed }: Cause): number | undef
 }
 
 /**
- * Whether a code only says that a stream failed. Peers take NO_ERROR for the end of a whole body,
- * and repeat a request after REFUSED_STREAM or HTTP_1_1_REQUIRED; unknown codes mean nothing (§7).
+ * Whether an error code only signals failure and is thus safe to propagate. Peers treat NO_ERROR as
+ * the end of a complete body, and retry after REFUSED_STREAM or HTTP_1_1_REQUIRED. Unknown codes
+ * have no meaning (§7).
  */
 export function isPlainError(code: number): boolean {
   const isKnown = code > ErrorCode.none && code < ErrorCode.http11Required

@@ -6,7 +6,7 @@ const head = (id: number, status: string, end: boolean, ...fields: Http2Field[])
   frames.head(id, [[':status', status], ...fields], { end })
 const LENGTH: Http2Field = ['content-length', '2']
 
-test('a response has 1xx, repeated fields, and trailers behind its length', () => {
+test('a response can have a 1xx, duplicate headers, and trailers after a Content-Length body', () => {
   const client = new ScriptedClient().open()
   expect(client.sent()).toEqual(['HEADERS 1 :method GET :scheme http :path / END'])
   client.send(
@@ -27,7 +27,7 @@ test('a response has 1xx, repeated fields, and trailers behind its length', () =
 test.each([
   ['HEAD', '200'],
   ['GET', '304'],
-])('the length of a response to %s with %s announces no body', (method, status) => {
+])('Content-Length does not imply a body in a response to %s with status %s', (method, status) => {
   const client = new ScriptedClient().open(method).send(head(1, status, true, LENGTH))
   expect(client.heard().slice(1)).toEqual(['1 end', '1 closed in order'])
 })
@@ -47,19 +47,19 @@ test.each([
   expect(client.heard().at(-1)).toBe('1 closed malformed 1')
 })
 
-test('a response keeps a value with blanks at its ends, without them', () => {
+test('leading and trailing whitespace is trimmed from response header values', () => {
   const client = new ScriptedClient().open().clear()
   client.send(head(1, '200', true, ['link', ' <a> ']))
   expect(client.heard()[0]).toMatch(/^1 .*200 link <a>$/)
 })
 
-test('a head beyond the limit ends only its stream', () => {
+test('an oversized response head closes only its own stream', () => {
   const client = new ScriptedClient({ headBytesMax: 100 }).open()
   client.send(head(1, '200', true, ['a', 'b'.repeat(100)]))
   expect(client.heard()).toEqual(['1 closed head-too-large 8'])
 })
 
-test('a refused request is unprocessed, unless its response had begun', () => {
+test('REFUSED_STREAM marks a request as unprocessed, unless its response has started', () => {
   const client = new ScriptedClient().open().open().open()
   client.send(head(3, '200', false)).clear()
   client.send(frames.reset(1, 7), frames.reset(3, 7), frames.reset(5, 13))
@@ -70,7 +70,7 @@ test('a refused request is unprocessed, unless its response had begun', () => {
   ])
 })
 
-test('requests above the id of a GOAWAY are unprocessed, and the others go on', () => {
+test('streams above the last stream ID of a GOAWAY are unprocessed, and the rest continue', () => {
   const client = new ScriptedClient().open().open().clear()
   client.send(frames.goAway(2 ** 31 - 1, 0))
   expect([client.heard(), client.connection.canOpen]).toEqual([['going away 0'], false])
@@ -87,14 +87,14 @@ test.each([
   [[], 'lost 8'],
   [[frames.goAway(1, 0)], 'lost 8'],
   [[frames.goAway(1, 7)], 'peer-go-away 7'],
-])('a taken request may have been processed when the transport ends (%#)', (sent, cause) => {
+])('an accepted request is not marked unprocessed when the transport closes (%#)', (sent, cause) => {
   const client = new ScriptedClient().open().send(...sent)
   client.clear().connection.lost()
   expect(client.heard()).toEqual([`1 closed ${cause}`, `closed ${cause}`])
   expect([client.stream(1).cause?.isOfConnection, client.sent()]).toEqual([true, []])
 })
 
-test('a client keeps to the streams of its server, and says GOAWAY behind the last one', () => {
+test("a client respects the server's concurrent stream limit, and sends GOAWAY only after its last stream", () => {
   const client = new ScriptedClient().send(frames.settings([[3, 1]])).open()
   expect(client.connection.canOpen).toBe(false)
   client.clear().connection.goAway()
@@ -102,7 +102,7 @@ test('a client keeps to the streams of its server, and says GOAWAY behind the la
   expect(client.send(head(1, '200', true)).sent()).toEqual(['GOAWAY 0 0'])
 })
 
-test('the end of a connection comes last, also if a handler causes it', () => {
+test("the connection's closed event follows those of its streams, even if a stream handler closes it", () => {
   const client = new ScriptedClient()
   const events: string[][] = []
   client.connection.open({ method: 'GET', fields: [] }, false, {
@@ -115,7 +115,7 @@ test('the end of a connection comes last, also if a handler causes it', () => {
   expect([...events, client.heard()]).toEqual([[], ['closed local 0']])
 })
 
-test('a server that resets every request is no flood', () => {
+test('a server that resets every request is not treated as a flood', () => {
   const client = new ScriptedClient({ resetsMax: 1 })
   for (let id = 1; id < 20; id += 2) client.open().send(frames.reset(id, 2))
   expect(client.connection.canOpen).toBe(true)

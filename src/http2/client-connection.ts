@@ -7,26 +7,29 @@ import { Setting } from './frame/settings.ts'
 import { type RequestHead, requestList } from './message.ts'
 import type { Stream, StreamHandler } from './stream/stream.ts'
 
-/** Streams at once until the server's settings arrive: the least that RFC 9113 §6.5.2 advises. */
+/**
+ * The concurrent stream limit assumed until the server's SETTINGS arrive. This is the minimum that
+ * RFC 9113 §6.5.2 recommends.
+ */
 const ASSUMED_STREAMS_MAX = 100
 
-/** The client's end of a connection. It writes the preface and its SETTINGS at once. */
+/** The client side of an HTTP/2 connection. Sends the preface and SETTINGS on construction. */
 export class ClientConnection extends Connection<ConnectionHost> {
   constructor(config: ConnectionConfig, host: ConnectionHost, nowMs: number) {
-    // A service sends what its clients ask for.
+    // The service responds to many unrelated clients, so one of them must not trip flood limits.
     super({ ...config, isShared: true }, host, false)
     host.write(PREFACE)
     this.begin([[Setting.enablePush, 0]], nowMs)
   }
 
-  /** Whether `open` returns a stream now. */
+  /** Whether a new stream can be opened now. */
   get canOpen(): boolean {
     const { size, config } = this.streams
     const streamsMax = this.peerSettings?.streamsMax ?? ASSUMED_STREAMS_MAX
     return !this.isClosed && !this.isDraining && size < Math.min(streamsMax, config.streamsMax)
   }
 
-  /** The bytes of bodies that all streams together may still send (§6.9.1). */
+  /** The remaining connection-level send window, shared by all streams (§6.9.1). */
   get sendWindowBytes(): number {
     return this.streams.line.windowBytes
   }
@@ -36,13 +39,13 @@ export class ClientConnection extends Connection<ConnectionHost> {
     return this.streams.lastId > 0
   }
 
-  /** Sends the head of a request. Returns undefined unless `canOpen`. */
+  /** Opens a stream by sending a request head. Returns undefined unless `canOpen` is true. */
   open(head: RequestHead, hasBody: boolean, handler: StreamHandler): Stream | undefined {
     if (!this.canOpen) return undefined
     const mayExtend = this.streams.peerSettings.takesExtendedConnect
-    assert(head.protocol === undefined || mayExtend, ':protocol needs the setting of the server')
+    assert(head.protocol === undefined || mayExtend, ':protocol requires the server to enable extended CONNECT')
     const stream = this.streams.add(this.streams.lastId + 2, head.method)
-    // Ids are not used twice (§5.1.1).
+    // Stream IDs cannot be reused (§5.1.1), so drain once they run out.
     if (stream.id === UINT31_MAX) this.isDraining = true
     stream.attach(handler)
     this.streams.sendFields(stream.id, requestList(head), !hasBody)
@@ -51,8 +54,8 @@ export class ClientConnection extends Connection<ConnectionHost> {
   }
 
   /**
-   * Opens no more streams, and closes when the last one has ended. GOAWAY is sent only then:
-   * grpc-js ends all calls of a connection when a PING is due after a GOAWAY.
+   * Stops opening streams, and closes the connection after the last one ends. GOAWAY is deferred
+   * until then, because grpc-js aborts all calls on a connection if a PING is due after a GOAWAY.
    */
   goAway(): void {
     this.isDraining = true

@@ -1,32 +1,35 @@
 import type { HeldBudget } from '../std/held-budget.ts'
 
-/** The configuration of a connection. It has no timers but the two that are named here. */
+/** HTTP/2 connection settings. The two timeouts below are a connection's only timers. */
 export interface ConnectionConfig {
-  /** The most streams at once. A server announces it; a client also keeps to the server's. */
+  /** Maximum concurrent streams. A server advertises it; a client also obeys the server's limit. */
   readonly streamsMax: number
-  /** The largest head or trailers: names, values and 32 bytes per field (RFC 9113 §6.5.2). */
+  /**
+   * Maximum size of a head or trailers: names, values and 32 bytes per header (RFC 9113 §6.5.2).
+   */
   readonly headBytesMax: number
-  /** The most fields of a head or trailers, pseudo-fields included. */
+  /** Maximum number of headers in a head or trailers, including pseudo-headers. */
   readonly fieldsMax: number
-  /** The first size of a stream's receive window: 65,535 or more. */
+  /** Initial size of a stream's receive window. Must be at least 65,535. */
   readonly windowBytes: number
-  /** The size up to which that window grows. */
+  /** Maximum size to which a stream's receive window can grow. */
   readonly windowBytesMax: number
-  /** The most received, unconsumed bytes of all streams. Beyond it, streams are evicted. */
+  /** Maximum received but unconsumed bytes across all streams. Above it, streams are evicted. */
   readonly heldBytesMax: number
   readonly budget?: HeldBudget | undefined
   /**
-   * Whether the streams belong to clients that do not know each other: the peer is a proxy, or a
-   * service. What one of them can make the peer send is then no flood, which would end them all.
+   * Whether the connection carries streams of unrelated clients, because the peer is a proxy or a
+   * service. Frames that a single client can trigger are then exempt from flood limits, which would
+   * close the connection for everyone.
    */
   readonly isShared: boolean
-  /** Streams per second that a client may cancel, or have reset by its errors. */
+  /** Maximum stream resets per second, whether sent by the client or caused by its errors. */
   readonly resetsMax: number
-  /** Whether a server takes CONNECT with `:protocol` (RFC 8441). */
+  /** Whether a server accepts extended CONNECT with `:protocol` (RFC 8441). */
   readonly takesExtendedConnect: boolean
-  /** A stream is reset when none of its waiting bytes left for this time; 0 is no limit. */
+  /** A stream is reset if none of its queued data can be sent for this long. 0 disables this. */
   readonly writeStallTimeoutMs: number
-  /** The longest time between a server's two GOAWAY frames. */
+  /** Maximum delay between the two GOAWAY frames of a server's graceful shutdown. */
   readonly goAwayGraceMs: number
 }
 

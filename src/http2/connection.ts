@@ -30,82 +30,85 @@ import type { Http2Stream } from './stream/http2-stream.ts'
 import { StreamSet, type StreamSetHost } from './stream/stream-set.ts'
 import { type FrameEvent, STATES } from './stream/stream-state.ts'
 
-/** The services that a connection needs from its owner. Called synchronously. Must not throw. */
+/** Callbacks that a connection needs from its owner. They run synchronously and must not throw. */
 export interface ConnectionHost extends StreamSetHost {
-  /** The peer's settings have arrived or changed. */
+  /** Called whenever the peer's SETTINGS have been applied. */
   settled?(): void
-  /** The peer's first GOAWAY. Streams that it has taken continue. */
+  /** Called on the peer's first GOAWAY. Streams that the peer has accepted continue. */
   peerGoAway?(code: number): void
   /**
-   * The last call, after those of all streams: send what was written, and close the transport.
-   * Without a cause, the last stream ended after a GOAWAY without an error.
+   * The final callback, after all streams have closed. The host must flush pending writes and close
+   * the transport. `cause` is undefined after a graceful shutdown.
    */
   closed(cause: Cause | undefined): void
 }
 
 /**
- * The receive window of the connection. Its credit returns as bytes arrive, so that a slow stream
- * holds up no other. The windows of the streams and `heldBytesMax` bound the memory.
+ * The connection-level receive window. It is replenished as data arrives, so a slow stream cannot
+ * block the others. Memory is bounded by the stream windows and `heldBytesMax` instead.
  */
 const CONNECTION_WINDOW_BYTES = 2 ** 30
 
-/** A head beyond the limit must be decoded to be answered. Beyond this, the connection ends. */
+/**
+ * An oversized head must still be decoded to be answered. A field block that exceeds this multiple
+ * of the head limit (and BLOCK_BYTES_MIN) closes the connection instead.
+ */
 const BLOCK_FACTOR = 4
 const BLOCK_BYTES_MIN = 256 * 1024
 
-/** Honest compression yields at most twice the block, and the entries of both tables once. */
+/** A legitimate block decompresses to at most twice its size, plus both HPACK tables once. */
 const EXPANSION_FACTOR = 2
 const EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
 
-/** The prefix of a message of gRPC. */
+/** The size of a gRPC message prefix. Smaller DATA frames count towards a flood limit. */
 const TINY_DATA_BYTES = 5
 
-/** Checking so many bytes of a decoded head is about as much work as a frame. */
+/** Validating this many bytes of a decoded head costs about as much as processing one frame. */
 const HEAD_BYTES_PER_FRAME = 512
 
-/** Replies that a peer may ask for while the transport stays full. */
+/** How many control frame replies a peer can trigger while the transport is congested. */
 const UNREAD_REPLIES_MAX = 10_000
 
 const OVERFLOW = 'a window beyond 2^31 - 1'
 
 /**
- * An HTTP/2 connection without sockets or clocks: bytes and `nowMs` in, bytes and events out. This
- * is the part that both roles share; see `ServerConnection` and `ClientConnection`.
+ * A sans-I/O HTTP/2 connection: bytes and `nowMs` go in, bytes and events come out. This is the
+ * base class of `ServerConnection` and `ClientConnection`.
  *
  *     receive ──▶ FrameReader ──▶ FloodGuard, STATES ──▶ Http2Stream ──▶ StreamHandler
  *                                        │                    │
  *     tick ──────────────────────────────┴─▶ FrameWriter ◀────┘──▶ host.write
  *
- * Errors of the peer end a stream or the connection, and never throw.
+ * Peer errors close a stream or the connection; they never throw.
  */
 export abstract class Connection<Host extends ConnectionHost> {
   protected readonly host: Host
   protected readonly streams: StreamSet
-  /** The highest stream that the owner got from the peer. */
+  /** The highest peer-initiated stream ID that was passed to the owner. */
   protected lastTakenId = 0
-  /** The code of the peer's last GOAWAY. */
+  /** The error code of the peer's most recent GOAWAY. */
   protected peerGoAwayCode: number | undefined
-  /** Whether the connection closes with its last stream. */
+  /** Whether the connection closes once its last stream ends. */
   protected isDraining = false
   private readonly reader: FrameReader
   private readonly decoder = new HeaderDecoder(TABLE_BYTES)
   private block: FieldBlock | undefined
   private hasSettings = false
-  /** The time at which this side's SETTINGS left, until they are acknowledged. */
+  /** When our SETTINGS were sent. Undefined once they are acknowledged. */
   private settingsSentMs: number | undefined
   private owedBytes = 0
   private unreadReplies = 0
-  /** The writer's `controlBytes` when the transport became full. */
+  /** The writer's `controlBytes` at the time the transport became congested. */
   private congestedAtBytes = 0
-  /** The work of the present `receive` so far, in frames. */
+  /** Work done so far in the current `receive` call, measured in frames. */
   private work = 0
   private isReceiving = false
   private isOver = false
 
   protected constructor(config: ConnectionConfig, host: Host, isServer: boolean) {
     const { windowBytes, windowBytesMax } = config
-    assert(windowBytes >= DEFAULT_WINDOW_BYTES, 'a peer may use the default window at first')
-    assert(windowBytes <= windowBytesMax && windowBytesMax <= UINT31_MAX, 'windows are in range')
+    assert(windowBytes >= DEFAULT_WINDOW_BYTES, 'windowBytes must be at least the protocol default')
+    assert(windowBytes <= windowBytesMax && windowBytesMax <= UINT31_MAX, 'windowBytesMax is out of range')
     this.host = host
     this.reader = new FrameReader(isServer)
     this.streams = new StreamSet(config, isServer, host, () => this.closeIfDrained())
@@ -115,7 +118,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     return this.streams.size
   }
 
-  /** The received bytes of all streams that were not consumed. */
+  /** Bytes received but not yet consumed, across all streams. */
   get heldBytes(): number {
     return this.streams.heldBytes
   }
@@ -129,19 +132,20 @@ export abstract class Connection<Host extends ConnectionHost> {
     return this.hasSettings ? this.streams.peerSettings : undefined
   }
 
-  /** The stream whose head or trailers have begun to arrive, for the owner's timer. */
+  /** The stream with a partially received head or trailers, for the owner's header timeout. */
   get incompleteHeadId(): number | undefined {
     return this.block?.streamId ?? this.reader.incompleteHeadersId
   }
 
   /**
-   * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
-   * not change later. Returns the bytes after `framesMax` frames, which must come next. A
-   * large head counts as many frames, however few bytes HPACK needed for it.
+   * Processes data from the peer, which may be split anywhere. Handlers receive views into `bytes`,
+   * so it must not be modified afterwards. Stops after `framesMax` frames and returns the
+   * unprocessed bytes, which must be passed in next. A large head counts as many frames, however
+   * well HPACK compressed it.
    */
   receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
     if (this.isOver) return NO_BYTES
-    assert(!this.isReceiving, 'bytes come one after the other')
+    assert(!this.isReceiving, 'receive() is not reentrant')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.reader.push(bytes)
@@ -149,22 +153,22 @@ export abstract class Connection<Host extends ConnectionHost> {
       const frame = this.reader.next()
       if (frame === undefined) break
       if (frame instanceof Violation) this.violated(frame.code, frame.rule)
-      else this.frame(frame)
+      else this.onFrame(frame)
     }
     this.isReceiving = false
     const rest = this.reader.takeRest()
     return this.isOver ? NO_BYTES : rest
   }
 
-  /** Checks the deadlines of the configuration. Call it about once a second. */
+  /** Enforces the configured timeouts. Call it about once per second. */
   tick(nowMs: number): void {
     this.streams.nowMs = nowMs
     this.streams.resetStalled()
   }
 
   /**
-   * Reports whether the transport is full, so that bodies wait. A repeated `true` means that it
-   * accepted some bytes and has not stalled.
+   * Signals transport backpressure, which pauses sending DATA. Passing `true` again while congested
+   * means that the transport accepted some bytes and has not stalled.
    */
   setCongested(isCongested: boolean): void {
     const { line, writer } = this.streams
@@ -176,36 +180,36 @@ export abstract class Connection<Host extends ConnectionHost> {
     line.run()
   }
 
-  /** Ends the connection and all its streams at once, with a GOAWAY of this `ErrorCode`. */
+  /** Closes the connection and all streams immediately, sending GOAWAY with this `ErrorCode`. */
   close(code: number): void {
     this.fail({ kind: 'local', code, detail: 'closed by this side' })
   }
 
-  /** Closes as `close` does, for a cause that the owner has found. */
+  /** Like `close`, but with a cause supplied by the caller. */
   fail(cause: Cause): void {
     if (this.isOver) return
     this.streams.writer.goAway(this.lastTakenId, cause.code)
     this.end(cause)
   }
 
-  /** Reports that the transport has ended. */
+  /** Tells the connection that its transport has closed. */
   lost(): void {
     const cause: Cause = { kind: 'lost', code: ErrorCode.cancel, detail: 'the connection ended' }
     this.end(this.peerError() ?? cause)
   }
 
-  /** HEADERS on an idle stream. `list` is undefined if the head exceeds a limit. */
+  /** Handles HEADERS on an idle stream. `list` is undefined if the head exceeds a limit. */
   protected abstract peerOpened(id: number, list: Fields | undefined, isLast: boolean): void
 
-  /** The peer's GOAWAY: it processes no stream of this side above that id. */
+  /** Handles a GOAWAY: the peer will not process any of our streams above `lastId`. */
   protected abstract peerExcluded(lastId: number, code: number): void
 
-  /** A PING was acknowledged. */
+  /** Handles a PING acknowledgement. */
   protected pingAnswered(_value: number): void {
     this.count('noop')
   }
 
-  /** Sends the first frames (RFC 9113 §3.4), with the settings of the role. */
+  /** Sends the initial frames (RFC 9113 §3.4), including the role-specific settings. */
   protected begin(settings: readonly (readonly [number, number])[], nowMs: number): void {
     const { config, writer } = this.streams
     this.streams.nowMs = nowMs
@@ -220,7 +224,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES)
   }
 
-  /** The memory of the frames other than DATA that were written since the transport became full. */
+  /** Memory used by non-DATA frames written since the transport became congested. */
   protected get unreadControlBytes(): number {
     const { line, writer } = this.streams
     return line.isCongested ? writer.controlBytes - this.congestedAtBytes : 0
@@ -236,13 +240,13 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.streams.writer.goAway(this.lastTakenId, ErrorCode.none)
   }
 
-  /** Resets an id that has no stream. */
+  /** Sends RST_STREAM for a stream ID that has no stream object. */
   protected refuse(id: number, code: number): void {
     this.streams.discard(id)
     if (this.mayReply()) this.streams.writer.reset(id, code)
   }
 
-  /** Counts cheap frames. Returns false if they exceeded their limit and ended the connection. */
+  /** Counts events against a flood limit. Returns false if that closed the connection. */
   protected count(kind: FloodKind, events = 1): boolean {
     if (!this.streams.flood.admits(kind, this.streams.nowMs, events)) this.flooded(kind)
     return !this.isOver
@@ -252,7 +256,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.fail({ kind: 'protocol', code, detail })
   }
 
-  private frame(frame: Frame): void {
+  private onFrame(frame: Frame): void {
     const { type } = frame
     if (!this.hasSettings && (type !== FrameType.settings || (frame.flags & Flag.ack) !== 0)) {
       return this.violated(ErrorCode.protocol, 'the first frame is not SETTINGS')
@@ -266,7 +270,7 @@ export abstract class Connection<Host extends ConnectionHost> {
       case FrameType.reset:
         return this.reset(frame)
       case FrameType.settings:
-        return this.settings(frame)
+        return this.onSettings(frame)
       case FrameType.ping:
         return this.ping(frame)
       case FrameType.goAway:
@@ -278,17 +282,17 @@ export abstract class Connection<Host extends ConnectionHost> {
       case FrameType.continuation:
         return this.violated(ErrorCode.protocol, 'CONTINUATION without HEADERS')
       default:
-        // PRIORITY (§5.3.2), and types of extensions (§5.5).
+        // PRIORITY (§5.3.2) and extension frame types (§5.5) are ignored.
         this.count('noop')
     }
   }
 
-  /** §6.1. The connection's window also counts DATA that is dropped. */
+  /** Handles DATA (§6.1). Discarded DATA still counts against the connection window. */
   private data(frame: Frame): void {
     const isEnd = (frame.flags & Flag.endStream) !== 0
     const endsStream = isEnd && this.streams.get(frame.streamId) !== undefined
     if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
-      // A client can make a proxy or a service send single bytes, but not frames without any.
+      // A client can make a proxy or service send one-byte frames, but not empty ones.
       const isIdle = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
       if (!this.count(isIdle ? 'noop' : 'tinyData')) return
     }
@@ -327,7 +331,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.fieldBlock(block.streamId, block.join(), block.endsStream)
   }
 
-  /** Every block is decoded, also that of a closed stream: it may change HPACK's table (§4.3). */
+  /** Every block is decoded, even on a closed stream, as it may update the HPACK table (§4.3). */
   private fieldBlock(id: number, block: Uint8Array, isLast: boolean): void {
     const { headBytesMax, fieldsMax } = this.streams.config
     const decoded = this.decoder.decode(block, { listBytesMax: headBytesMax, fieldsMax })
@@ -354,8 +358,8 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (stream !== undefined && this.count('reset')) stream.peerReset(readUint32(payload, 0))
   }
 
-  /** §6.5. The acknowledgement measures the round trip, so that windows need no PING to grow. */
-  private settings({ flags, payload }: Frame): void {
+  /** Handles SETTINGS (§6.5). The ACK provides the RTT, so window auto-tuning needs no PING. */
+  private onSettings({ flags, payload }: Frame): void {
     const { streams } = this
     if (!this.count('settings', 1 + Math.floor(payload.length / SETTING_BYTES / 16))) return
     if ((flags & Flag.ack) !== 0) {
@@ -382,7 +386,10 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.streams.writer.ping(readUint32(payload, 0), low, true)
   }
 
-  /** §6.8. A further GOAWAY may visit every stream, as SETTINGS may. */
+  /**
+   * Handles GOAWAY (§6.8). Like SETTINGS it may iterate over all streams, so it shares that flood
+   * limit.
+   */
   private peerLeaves({ payload }: Frame): void {
     if (!this.count('settings')) return
     const isFirst = this.peerGoAwayCode === undefined
@@ -413,14 +420,17 @@ export abstract class Connection<Host extends ConnectionHost> {
     line.run()
   }
 
-  /** The stream that takes a frame. If there is none, this does what the table says (§5.1). */
+  /**
+   * Returns the stream that should process a frame. If the state table does not accept the frame,
+   * applies the table's verdict (§5.1) and returns undefined.
+   */
   private streamFor(event: FrameEvent, id: number): Http2Stream | undefined {
     const stream = this.streams.get(id)
     const state = stream?.state ?? this.streams.stateOf(id)
     const verdict = STATES[state][event]
     if (verdict === 'take') return stream
     if (verdict === 'ignore') {
-      // Credit was counted before. A whole window of DATA may be on its way after a reset.
+      // WINDOW_UPDATE was already counted. A full window of DATA may be in flight after a reset.
       if (event === 'headers' || event === 'reset') this.count('noop')
       return undefined
     }
@@ -432,7 +442,9 @@ export abstract class Connection<Host extends ConnectionHost> {
     return undefined
   }
 
-  /** §5.4.2. A reset that the peer provokes costs as much as one that it sends. */
+  /**
+   * Raises a stream error (§5.4.2). A reset that the peer provokes counts like one that it sends.
+   */
   private streamError(stream: Http2Stream, cause: Cause | undefined): void {
     if (cause !== undefined && this.count('reset') && this.mayReply()) stream.abort(cause)
   }
@@ -457,7 +469,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (this.isOver) return
     this.isOver = true
     this.block = undefined
-    // A handler may use another stream before that one is closed.
+    // Stop writing first: a close handler may use another stream that is not yet closed.
     this.streams.writer.stop()
     const ofStreams: Cause | undefined = cause && { ...cause, isOfConnection: true }
     for (const stream of this.streams.members()) stream.close('aborted', ofStreams)

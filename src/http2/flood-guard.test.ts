@@ -15,7 +15,10 @@ const times = (length: number, frame: Buffer) => Buffer.alloc(length * frame.len
 const OK = { status: 200, fields: [] }
 const { noop, ping, refusal, settings, tinyData } = FLOOD_LIMITS
 
-/** Each flood has its kind, its limit, and its frames: the same each time, or for a new id. */
+/**
+ * Each case has a flood kind, a limit, and its frames, which are either fixed or built per stream
+ * ID.
+ */
 test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['rapid resets', 'reset', 500, (id) => [post(id), frames.reset(id, 8)]],
   ['resets by zero credit', 'reset', 500, (id) => [post(id), frames.windowUpdate(id, 0)]],
@@ -33,7 +36,7 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['unknown frames', 'noop', noop, rawFrame(77, 0, 0)],
   ['answers to no PING', 'noop', noop, rawFrame(6, 1, 0, Buffer.alloc(8))],
   ['unearned credit', 'noop', noop, frames.windowUpdate(0, 1)],
-])('%s pass up to the limit of each second, and no further', (_, detail, limit, one) => {
+])('%s are allowed up to the per-second limit, and treated as a flood above it', (_, detail, limit, one) => {
   const server = new ScriptedServer().send(post(1))
   let id = 1
   const burst = (length: number) =>
@@ -47,7 +50,7 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   expect(server.send(burst(1)).cause).toEqual({ kind: 'flood', code: 11, detail })
 })
 
-test('streams far beyond the limit are a flood', () => {
+test('opening far more streams than the limit is a flood', () => {
   const server = new ScriptedServer({ streamsMax: 1 })
   for (let i = 0; i <= refusal; i++) server.send(get(2 * i + 1))
   expect(server.cause).toBeUndefined()
@@ -59,7 +62,7 @@ test('empty CONTINUATION frames are a flood', () => {
   expect(server.cause?.detail).toBe('continuation')
 })
 
-test('a large cookie from the table is no flood, but many copies of it are', () => {
+test('one large HPACK-indexed cookie per request is not a flood, but many copies of it are', () => {
   const server = new ScriptedServer({ streamsMax: 10_000 })
   const request = [0x82, 0x86, 0x84]
   // A cookie of 3,967 bytes enters the table, where it has the index 62.
@@ -73,7 +76,7 @@ test('a large cookie from the table is no flood, but many copies of it are', () 
   expect(server.cause?.detail).toBe('expansion')
 })
 
-test('credit for each small frame is no flood, but credit that dribbles is', () => {
+test('a WINDOW_UPDATE for each small DATA frame is not a flood, but a trickle of unsolicited ones is', () => {
   const server = new ScriptedServer().send(get(1))
   const stream = server.stream(1)
   stream.respond(OK, false)
@@ -85,7 +88,7 @@ test('credit for each small frame is no flood, but credit that dribbles is', () 
   expect(server.send(times(noop + 99, frames.windowUpdate(1, 1))).cause?.detail).toBe('noop')
 })
 
-test('replies that nobody reads are bounded, however slowly they are asked for', () => {
+test('unread PING replies are bounded, however slowly the peer sends PINGs', () => {
   const server = new ScriptedServer()
   server.connection.setCongested(true)
   for (; server.nowMs < 10_000; server.nowMs += 1_000) server.send(times(1_000, frames.ping()))
@@ -93,7 +96,7 @@ test('replies that nobody reads are bounded, however slowly they are asked for',
   expect(server.send(frames.ping()).cause?.detail).toBe('unread replies')
 })
 
-test('requests are refused while a mebibyte of heads waits for the transport', () => {
+test('new requests are refused while 1 MiB of heads is queued on a congested transport', () => {
   const server = new ScriptedServer().send(get(1))
   server.connection.setCongested(true)
   server.stream(1).respond({ status: 200, fields: ['a', '~'.repeat(2 ** 20)] }, true)
@@ -102,14 +105,14 @@ test('requests are refused while a mebibyte of heads waits for the transport', (
   expect(server.send(get(5)).heard()).toEqual(['5 GET'])
 })
 
-test('small responses count by their memory while they wait for the transport', () => {
+test('small responses queued on a congested transport are counted by their memory use', () => {
   const server = new ScriptedServer()
   server.connection.setCongested(true)
   for (let id = 1; id < 9_000; id += 2) server.send(get(id)).streams.get(id)?.respond(OK, true)
   expect(server.streams.size).toBeLessThanOrEqual(4_096)
 })
 
-test('1xx without an end are a flood', () => {
+test('an endless series of 1xx responses is a flood', () => {
   const client = new ScriptedClient().open()
   client.send(times(noop + 1, frames.head(1, [[':status', '100']])))
   expect(client.cause?.detail).toBe('noop')

@@ -28,7 +28,7 @@ function countingBudget() {
   return budget
 }
 
-test('credit returns only for consumed bytes, and a full stream holds up no other', () => {
+test('the window is replenished only for consumed bytes, and a blocked stream does not block others', () => {
   const server = new ScriptedServer().send(post(1), post(3), ...fullFrames(1, 16))
   server.stream(1).consumed(128 * KIB - 1)
   expect(server.sent()).toEqual([])
@@ -38,14 +38,14 @@ test('credit returns only for consumed bytes, and a full stream holds up no othe
   expect(server.send(frames.data(1, 'a')).sent()).toEqual(['RST 1 3'])
 })
 
-test('padding returns its credit by itself', () => {
+test('the window is replenished automatically for padding', () => {
   const server = new ScriptedServer().send(post(1))
   const padded = rawFrame(0, 8, 1, Buffer.alloc(256, 255))
   for (let i = 0; i < 512; i++) server.send(padded)
   expect(server.sent()).toEqual([`WINDOW 1 ${128 * KIB}`])
 })
 
-test("the connection's credit returns for dropped bytes too", () => {
+test('the connection window is also replenished for discarded DATA', () => {
   const server = new ScriptedServer().send(post(1))
   server.stream(1).reset(8)
   const mebibyte = Buffer.concat(fullFrames(1, 64))
@@ -57,7 +57,7 @@ test("the connection's credit returns for dropped bytes too", () => {
 test.each([
   [{ windowBytesMax: 2_048 * KIB }, 1_792 * KIB],
   [{ heldBytesMax: 1_024 * KIB }, 0],
-])('a window grows for a fast reader on a far link, within %o', (config, grown) => {
+])('the window grows for a fast reader on a high-latency link, within %o', (config, grown) => {
   const budget = countingBudget()
   const server = new ScriptedServer({ ...config, budget })
   server.nowMs = 100
@@ -71,7 +71,7 @@ test.each([
   expect(budget).toMatchObject({ held: 0, grown: 0 })
 })
 
-test('a stream that holds too much is reset, and a closed one counts until consumed', () => {
+test("a stream over the buffer limit is reset, and a closed stream's data counts until it is consumed", () => {
   const budget = countingBudget()
   const server = new ScriptedServer({ heldBytesMax: 20 * KIB, budget })
   server.send(post(1), post(3), rawFrame(0, 1, 1, FULL))
@@ -82,7 +82,7 @@ test('a stream that holds too much is reset, and a closed one counts until consu
   expect(budget.held).toBe(0)
 })
 
-test('small pieces for a slow reader are joined in order, and keep no read alive', () => {
+test('small chunks for a slow reader are coalesced in order and do not retain the read buffer', () => {
   const server = new ScriptedServer().send(post(1))
   const texts = Array.from({ length: 20_000 }, (_, i) => `${i}`.padEnd(i % 999 === 5 ? 300 : 6))
   server.send(...texts.map((text) => frames.data(1, text)))
@@ -93,7 +93,7 @@ test('small pieces for a slow reader are joined in order, and keep no read alive
   expect(pieces.filter(({ buffer }) => buffer.byteLength > 1_024)).toHaveLength(1)
 })
 
-test('streams take turns of one frame', () => {
+test('streams are scheduled round-robin, one frame at a time', () => {
   const server = responding(2 ** 20)
   server.connection.setCongested(true)
   expect(server.stream(1).write(Buffer.alloc(100 * KIB))).toBe(false)
@@ -110,7 +110,7 @@ test('streams take turns of one frame', () => {
   expect(server.send(frames.windowUpdate(0, 2 ** 20)).heard()).toEqual(['1 drain'])
 })
 
-test('a lowered setting makes a window negative, and trailers wait behind the body', () => {
+test('lowering the initial window size can make a window negative, and trailers wait for the body', () => {
   const server = responding(5)
   server.stream(1).write(Buffer.alloc(8))
   server.stream(1).end(['a', 'b'])
@@ -121,7 +121,7 @@ test('a lowered setting makes a window negative, and trailers wait behind the bo
   expect(server.sent()).toEqual(['SETTINGS ACK', 'DATA 1 3', 'HEADERS 1 a b END'])
 })
 
-test('a zero window is reset in time, and a stream behind a slow transport is not', () => {
+test('a stream stalled on a zero window times out, but one on a slow, progressing transport does not', () => {
   const server = responding(0, { writeStallTimeoutMs: 1_000 }).send(frames.windowUpdate(3, 9))
   server.connection.setCongested(true)
   for (const stream of server.streams.values()) stream.write(Buffer.alloc(9))

@@ -2,7 +2,7 @@ import { isAllOfClass, isBlank, isToken, TARGET, TEXT, COLON } from '../http/cha
 import { fieldCount, fieldValues, type Fields, withoutBlanks } from '../http/fields.ts'
 import { CONNECTION_FIELDS } from '../http/hop-by-hop.ts'
 
-/** The head of a request (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
+/** A request head (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
 export interface RequestHead {
   readonly method: string
   readonly scheme?: string | undefined
@@ -10,21 +10,21 @@ export interface RequestHead {
   readonly path?: string | undefined
   /** The protocol of an extended CONNECT (RFC 8441 §4). */
   readonly protocol?: string | undefined
-  /** The other fields in their order. Repeated ones stay apart, those of `cookie` too. */
+  /** The regular headers, in order. Duplicates are not merged, not even for `cookie`. */
   readonly fields: Readonly<Fields>
 }
 
-/** The head of a response, final or 1xx (§8.3.2). */
+/** A final or 1xx response head (§8.3.2). */
 export interface ResponseHead {
   readonly status: number
   readonly fields: Readonly<Fields>
 }
 
-/** The rule that a message breaks (§8.1.1). */
+/** Describes why a message is malformed (§8.1.1). */
 export class Malformed {
-  /** One of a few fixed texts, so that it can be the label of a metric. */
+  /** One of a small set of fixed strings, so it is safe to use as a metric label. */
   readonly rule: string
-  /** The name of the field that breaks it, if the rule does not say. It is text of the peer. */
+  /** The offending header's name, unless `rule` already includes it. Supplied by the peer. */
   readonly name: string | undefined
 
   constructor(rule: string, name?: string) {
@@ -32,7 +32,7 @@ export class Malformed {
     this.name = name
   }
 
-  /** The rule with the field, in printable ASCII. */
+  /** The rule followed by the header name, sanitized to printable ASCII. */
   get text(): string {
     if (this.name === undefined) return this.rule
     return `${this.rule}: ${this.name.slice(0, SHOWN_NAME_MAX).replaceAll(/[^ -~]/g, '?')}`
@@ -48,7 +48,7 @@ const UPPER_CASE = /[A-Z]/
 const SCHEME = /^[a-z][a-z\d+.-]*$/i
 const WEB_SCHEME = /^https?$/i
 const STATUS = /^[1-9]\d\d$/
-/** Fifteen digits are a safe integer. */
+/** Up to 15 digits always fit in a safe integer. */
 const LENGTH = /^\d{1,15}$/
 
 export function readRequest(list: Fields, takesExtendedConnect: boolean): RequestHead | Malformed {
@@ -78,7 +78,7 @@ export function readTrailers(list: Fields): Fields | Malformed {
   return parts instanceof Malformed ? parts : parts.fields
 }
 
-/** The length that a head announces for its body, if it does. */
+/** Parses the Content-Length header. Returns undefined if there is none. */
 export function contentLength(fields: Readonly<Fields>): number | undefined | Malformed {
   const [value, other] = fieldValues(fields, 'content-length')
   if (value === undefined) return undefined
@@ -86,7 +86,7 @@ export function contentLength(fields: Readonly<Fields>): number | undefined | Ma
   return isValid ? Number(value) : new Malformed('invalid content-length')
 }
 
-/** The field list of a request to send. */
+/** Builds the header list for an outgoing request, starting with the pseudo-headers. */
 export function requestList(head: RequestHead): Fields {
   const list = [':method', head.method]
   if (head.scheme !== undefined) list.push(':scheme', head.scheme)
@@ -96,7 +96,9 @@ export function requestList(head: RequestHead): Fields {
   return withFields(list, head.fields)
 }
 
-/** Appends fields as HTTP/2 sends them: in lower case, without those of a connection (§8.2). */
+/**
+ * Appends headers to `list` in HTTP/2 form: lowercased, without connection-specific ones (§8.2).
+ */
 export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
   for (let i = 0; i < fields.length; i += 2) {
     const name = (fields[i] as string).toLowerCase()
@@ -107,10 +109,12 @@ export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
 }
 
 /**
- * Checks each field, and returns the values of the pseudo-fields in the order of `names`.
+ * Validates a header list and splits it into pseudo-header values (in the order of `names`) and
+ * regular headers.
  *
- * §8.2.1 forbids blanks at the ends of a value, but Go sends them. In HTTP/1.1 they are no part of
- * the value (RFC 9110 §5.5), and so they are removed here: a message means the same in both.
+ * §8.2.1 forbids leading and trailing whitespace in a value, but Go sends it. HTTP/1.1 does not
+ * treat it as part of the value (RFC 9110 §5.5), so it is trimmed here to give the message the same
+ * meaning in both protocols.
  */
 function partsOf(
   list: Fields,
@@ -153,7 +157,10 @@ function targetError(head: RequestHead): string | undefined {
   return isOriginForm || !WEB_SCHEME.test(scheme) ? undefined : 'invalid :path'
 }
 
-/** The owner, which can respond with 400, checks that this is a host and agrees with `host`. */
+/**
+ * Checks only the syntax. The owner verifies that `:authority` is a valid host and matches `host`,
+ * because it can respond with a 400.
+ */
 function authorityError({ authority, fields }: RequestHead): string | undefined {
   if (fieldCount(fields, 'host') > 1) return 'more than one host'
   if (authority === undefined) return undefined

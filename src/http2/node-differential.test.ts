@@ -15,16 +15,18 @@ import type { RequestHead } from './message.ts'
 import { ServerConnection, type ServerHost } from './server-connection.ts'
 import type { Stream } from './stream/stream.ts'
 
-/** The core against node:http2, over a connection in memory that splits bytes at random. */
+/**
+ * Tests our HTTP/2 core against node:http2, over an in-memory connection that splits data randomly.
+ */
 
 const CONFIG = { ...DEFAULT_CONNECTION_CONFIG, takesExtendedConnect: true }
 const below = (limit: number) => Math.floor(testRandom() * limit)
-/** Bodies up to twice the largest window, and one that is certainly beyond it. */
+/** Bodies of up to twice the largest window, plus one that is guaranteed to exceed it. */
 const bodies = () =>
   [0, 1, 600_000, below(600_000), below(70_000)].map((length) =>
     Buffer.alloc(length, `${below(1e9)} `),
   )
-/** It needs CONTINUATION frames. */
+/** Large enough to need CONTINUATION frames. */
 const LONG = '~'.repeat(40_000)
 
 function link<End extends Connection<ConnectionHost>>(create: (host: ConnectionHost) => End) {
@@ -57,7 +59,7 @@ function nodeClient(request: ServerHost['request']) {
   return { ...linked, session }
 }
 
-/** Returns the body as it comes, at the pace of the reader, and then the trailers. */
+/** Echoes the body at the reader's pace, followed by the trailers. */
 const echo: ServerHost['request'] = (stream, { fields }, hasBody) => {
   let owedBytes = 0
   const drain = () => {
@@ -77,7 +79,7 @@ const echo: ServerHost['request'] = (stream, { fields }, hasBody) => {
   stream.respond({ status: 200, fields }, !hasBody)
 }
 
-test('a client of Node gets its bodies, long heads and trailers back', async () => {
+test('a node:http2 client gets its bodies, large heads and trailers echoed back', async () => {
   const { session } = nodeClient(echo)
   const calls = bodies().map(async (body) => {
     const head = { ':method': 'POST', long: LONG, a: ['1', '2'] }
@@ -94,7 +96,7 @@ test('a client of Node gets its bodies, long heads and trailers back', async () 
   await Promise.all(calls)
 })
 
-test('a client of Node opens a WebSocket, and reset codes pass both ways', async () => {
+test('a node:http2 client opens a WebSocket, and reset codes propagate in both directions', async () => {
   const taken: [Stream, RequestHead][] = []
   const { session } = nodeClient((stream, head, hasBody) => {
     taken.push([stream, head])
@@ -113,7 +115,7 @@ test('a client of Node opens a WebSocket, and reset codes pass both ways', async
   expect(taken[0]?.[1].protocol).toBe('websocket')
 })
 
-test('a request of Node that crosses GOAWAY is served, and the connection closes', async () => {
+test('a node:http2 request that races with GOAWAY is served, and then the connection closes', async () => {
   const { session, core, ended } = nodeClient(echo)
   await once(session, 'remoteSettings')
   const stream = session.request({ ':method': 'POST' }).end('crossing')
@@ -148,7 +150,7 @@ function nodeServer(serve: (stream: ServerHttp2Stream) => void) {
   return { ...linked, session, post }
 }
 
-test('a server of Node returns bodies and trailers, behind a 1xx', async () => {
+test('bodies and trailers from a node:http2 server are received after a 1xx', async () => {
   const { post, core, ended } = nodeServer((stream) => {
     const trailers = once(stream, 'trailers')
     stream.additionalHeaders({ ':status': 103 })
@@ -166,7 +168,7 @@ test('a server of Node returns bodies and trailers, behind a 1xx', async () => {
   expect(await ended).toBeUndefined()
 })
 
-test('the resets and the GOAWAY of a server of Node say what was not processed', async () => {
+test('resets and GOAWAY from a node:http2 server identify the unprocessed requests', async () => {
   const { post, session } = nodeServer((stream) => {
     if (stream.id === 1) stream.close(ErrorCode.refusedStream)
     else if (stream.id === 3) stream.close(ErrorCode.enhanceYourCalm)

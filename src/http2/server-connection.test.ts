@@ -12,7 +12,7 @@ const post = (id: number, ...fields: Http2Field[]) =>
 const OK = { status: 200, fields: [] }
 const LAST = { end: true }
 
-test('a request and its response keep repeated fields apart, and trailers behind a length', () => {
+test('requests and responses preserve duplicate headers, and allow trailers after a Content-Length body', () => {
   const server = new ScriptedServer().send(
     post(1, ['a', '1'], ['content-length', '2'], ['a', '2']),
     frames.data(1, 'hi'),
@@ -68,19 +68,19 @@ test.each<[string, Http2Field[]]>([
   ['less DATA than content-length', withField('content-length', '1')],
   ['CONNECT takes :authority only', requestFields('CONNECT', [':authority', 'a:1'])],
   ['unexpected :protocol', requestFields('CONNECT', [':protocol', 'websocket'])],
-])('a malformed request is refused, and the next one is served: %s (%#)', (rule, fields) => {
+])('a malformed request is rejected, and the next one is served: %s (%#)', (rule, fields) => {
   const server = new ScriptedServer().send(frames.head(1, fields, LAST), get(3))
   expect(server.heard()).toEqual([`malformed: ${rule}`, '3 GET'])
   expect(server.sent()).toEqual(['HEADERS 1 :status 400 END', 'RST 1 1'])
 })
 
-test('a malformed upload is stopped without an error, so that its client keeps the 400', () => {
+test('a malformed upload is stopped with NO_ERROR, so that the client does not discard the 400', () => {
   const server = new ScriptedServer().send(post(1, ['a', '\0']), frames.data(1, 'late'), get(3))
   expect(server.heard()).toEqual(['malformed: invalid field value', '3 GET'])
   expect(server.sent()).toEqual(['HEADERS 1 :status 400 END', 'RST 1 0'])
 })
 
-test('blanks at the ends of a value are no part of it, as in HTTP/1.1', () => {
+test('leading and trailing whitespace is trimmed from header values, as in HTTP/1.1', () => {
   const server = new ScriptedServer().send(
     post(1, ['a', ' \t1 2 '], ['b', ' '], ['te', 'trailers '], ['content-length', ' 2']),
     frames.data(1, 'hi'),
@@ -97,7 +97,7 @@ test.each([
   ['too much DATA', frames.data(1, 'abc')],
   ['too little DATA', frames.data(1, 'a', LAST)],
   ['early trailers', frames.head(1, [['a', 'b']], LAST)],
-])('a body that breaks its length never ends: %s', (_, frame) => {
+])('a body that does not match its Content-Length is never reported as complete: %s', (_, frame) => {
   const server = new ScriptedServer().send(post(1, ['content-length', '2'])).clear()
   expect(server.send(frame).heard()).toEqual(['1 closed malformed 1'])
 })
@@ -109,7 +109,7 @@ test.each([frames.head(1, [['a', 'b']]), frames.head(1, [[':path', '/']], LAST)]
   },
 )
 
-test('CONNECT is taken in both forms, and :protocol only with it', () => {
+test('plain and extended CONNECT are accepted, and :protocol is rejected on other methods', () => {
   const server = new ScriptedServer({ takesExtendedConnect: true }).send(
     frames.head(1, requestFields('CONNECT', [':protocol', 'websocket'])),
     frames.head(3, [requestFields('CONNECT')[0] as Http2Field, [':authority', 'a:1']]),
@@ -120,7 +120,7 @@ test('CONNECT is taken in both forms, and :protocol only with it', () => {
   expect(server.send(frames.head(3, [], LAST)).heard()).toEqual(['3 closed malformed 1'])
 })
 
-test('a head beyond a limit gets 431, also the first, and a page full of them is no flood', () => {
+test('an oversized head gets a 431, even on the first request, and a page load of them is not a flood', () => {
   const server = new ScriptedServer({ headBytesMax: 1_000, fieldsMax: 4 })
   const cookie: Http2Field = ['cookie', 'c'.repeat(1_000)]
   server.send(get(1, cookie), post(3, ['a', ''], ['b', '']), frames.data(3, 'late'))
@@ -133,13 +133,13 @@ test('a head beyond a limit gets 431, also the first, and a page full of them is
   expect(server.send(get(2_001)).heard()).toEqual(['2001 GET'])
 })
 
-test('a head far beyond the limit ends the connection, and is no flood', () => {
+test('a head far above the limit closes the connection, but is not reported as a flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1))
   for (let i = 0; i < 17; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
   expect(server.send(rawFrame(9, 4, 1)).heard()).toEqual(['closed head-too-large 11'])
 })
 
-test('a head without an end is a flood', () => {
+test('an endless head is a flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1))
   for (let i = 0; i < 128; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
   expect(server.heard()).toEqual([])
@@ -168,13 +168,13 @@ test.each<[string, Buffer[], number]>([
     [frames.windowUpdate(1, 1), frames.settings([[4, 2 ** 31 - 1]])],
     ErrorCode.flowControl,
   ],
-])('%s ends the connection and its streams', (_, sent, code) => {
+])('%s closes the connection and its streams', (_, sent, code) => {
   const server = new ScriptedServer().send(post(1), ...sent, get(9))
   expect(server.sent().at(-1)).toBe(`GOAWAY 1 ${code}`)
   expect(server.heard().slice(-2)).toEqual([`1 closed protocol ${code}`, `closed protocol ${code}`])
 })
 
-test('a skipped id ends the connection', () => {
+test('opening a previously skipped stream ID closes the connection', () => {
   expect(new ScriptedServer().send(get(5), get(3)).sent()).toEqual(['GOAWAY 5 1'])
 })
 
@@ -185,7 +185,7 @@ test.each([Buffer.from('GET / HTTP/1.1'), Buffer.concat([PREFACE, frames.ping()]
   },
 )
 
-test('the cause of a closed stream decides what late DATA means', () => {
+test('late DATA is handled according to how the stream was closed', () => {
   const server = new ScriptedServer().send(post(1), post(3), get(5), get(7), frames.reset(3, 77))
   server.stream(1).reset(ErrorCode.internal)
   server.stream(7).respond(OK, true)
@@ -201,7 +201,7 @@ test('trailers for a stream that was reset long ago are ignored', () => {
   expect([server.sent(), server.heard()]).toEqual([[], []])
 })
 
-test('streams beyond the limit are refused until one closes', () => {
+test('streams above the concurrency limit are refused until one closes', () => {
   const server = new ScriptedServer({ streamsMax: 1 }).send(get(1), post(3), frames.data(3, 'a'))
   expect(server.sent()).toEqual(['RST 3 7'])
   server.stream(1).respond(OK, true)
@@ -220,7 +220,8 @@ test('a finished stream sends its whole response, and then stops the upload', ()
   expect(server.heard()).toEqual(['1 closed in order'])
 })
 
-test.each(['answer', 'grace'])('GOAWAY takes the requests that cross it, until the %s', (step) => {
+test.each(['answer', 'grace'])('graceful shutdown accepts requests that race with GOAWAY, until the PING answer or grace ' +
+  'timeout (%s)', (step) => {
   const server = new ScriptedServer()
   server.connection.goAway(0)
   server.connection.tick(4_999)
@@ -232,7 +233,7 @@ test.each(['answer', 'grace'])('GOAWAY takes the requests that cross it, until t
   expect(server.heard()).toEqual(['1 GET', '1 closed in order', 'closed in order'])
 })
 
-test('no timer ends a client that reads nothing, unless one is configured', () => {
+test('a client that reads nothing is not timed out unless a write stall timeout is configured', () => {
   const server = new ScriptedServer().send(frames.settings([[4, 0]]), get(1))
   server.stream(1).respond(OK, false)
   server.stream(1).write(Buffer.from('waits'))
@@ -240,7 +241,7 @@ test('no timer ends a client that reads nothing, unless one is configured', () =
   expect([server.sent(), server.heard()]).toEqual([[], []])
 })
 
-test('any split of the bytes gives the same events and frames', () => {
+test('produces the same events and frames however the input is split', () => {
   const bytes = Buffer.concat([
     PREFACE,
     frames.settings([[4, 10]]),

@@ -10,20 +10,24 @@ import type { Stream } from './stream/stream.ts'
 
 export interface ServerHost extends ConnectionHost {
   /**
-   * A valid request. Before returning, attach a handler to the stream, or finish or reset it.
-   * Without a body the request is whole, and the handler gets no `end`.
+   * Called for a valid request. The host must attach a handler to the stream, or finish or reset
+   * it, before returning. If `hasBody` is false, the request is complete and the handler's `end` is
+   * not called.
    */
   request(stream: Stream, head: RequestHead, hasBody: boolean): void
-  /** A head exceeds `headBytesMax` or `fieldsMax`: respond with 431. The stream is finished. */
+  /**
+   * A head exceeds `headBytesMax` or `headersMax`. Respond with 431; `finish` was already called.
+   */
   headTooLarge(stream: Stream): void
   /**
-   * A request is malformed: respond with 400 at once. The stream is reset after this call (RFC
-   * 9113 §8.1.1). Go clients take a reset alone for a reason to send the request again and again.
+   * Called for a malformed request. Respond with 400 synchronously, because the stream is reset
+   * after this call (RFC 9113 §8.1.1). Go clients that get only a reset retry the request
+   * repeatedly.
    */
   malformed(stream: Stream, mistake: Malformed, list: Readonly<Fields>): void
 }
 
-/** New requests are refused while heads and resets of this size wait behind a full transport. */
+/** New requests are refused while this many bytes of control frames are queued by backpressure. */
 const UNREAD_CONTROL_BYTES_MAX = 1024 * 1024
 
 /** The payload of the PING between the two GOAWAY frames. */
@@ -32,14 +36,14 @@ const LEAVING_PING = 0x62_79_65
 const MISSING_BODY = new Malformed('less DATA than content-length')
 
 type Leaving =
-  | { readonly step: 'staying' }
-  /** Requests that are on their way are still taken. */
+  | { readonly step: 'running' }
+  /** The first GOAWAY was sent. Requests already in flight are still accepted. */
   | { readonly step: 'announced'; readonly untilMs: number }
   | { readonly step: 'final' }
 
-/** The server's end of a connection. It writes its SETTINGS at once. */
+/** The server side of an HTTP/2 connection. Sends SETTINGS on construction. */
 export class ServerConnection extends Connection<ServerHost> {
-  private leaving: Leaving = { step: 'staying' }
+  private leaving: Leaving = { step: 'running' }
 
   constructor(config: ConnectionConfig, host: ServerHost, nowMs: number) {
     super(config, host, true)
@@ -49,19 +53,19 @@ export class ServerConnection extends Connection<ServerHost> {
   }
 
   /**
-   * Closes without losing a request (§6.8). A first GOAWAY tells the client to open no more
-   * streams. One round trip later, a second one names the last stream that was taken. The
-   * connection closes when the taken streams have ended.
+   * Starts a graceful shutdown that loses no request (§6.8). The first GOAWAY tells the client to
+   * stop opening streams. One RTT later, a second GOAWAY carries the last accepted stream ID. The
+   * connection closes once all accepted streams have ended.
    */
   goAway(nowMs: number): void {
-    if (this.leaving.step !== 'staying') return
+    if (this.leaving.step !== 'running') return
     const { config, writer } = this.streams
     this.leaving = { step: 'announced', untilMs: nowMs + config.goAwayGraceMs }
     writer.goAway(UINT31_MAX, ErrorCode.none)
     writer.ping(0, LEAVING_PING, false)
   }
 
-  /** Sends the second GOAWAY now. Later requests are refused, and clients may repeat them. */
+  /** Sends the final GOAWAY now. Later requests are refused, and clients may retry them. */
   stopTaking(): void {
     this.sendLastGoAway()
     this.isDraining = true
@@ -84,7 +88,7 @@ export class ServerConnection extends Connection<ServerHost> {
     super.sendLastGoAway()
   }
 
-  /** A server opens no streams. */
+  /** Nothing to do, because a server never opens streams. */
   protected peerExcluded(): void {}
 
   protected peerOpened(id: number, list: Fields | undefined, isLast: boolean): void {
@@ -109,12 +113,12 @@ export class ServerConnection extends Connection<ServerHost> {
     const length = contentLength(head.fields)
     if (length instanceof Malformed) return this.malformed(id, length, list, isLast)
     if (isLast && (length ?? 0) > 0) return this.malformed(id, MISSING_BODY, list, isLast)
-    // The DATA of a CONNECT is no content (§8.5).
+    // DATA on a CONNECT stream is not content, so Content-Length does not apply (§8.5).
     const stream = this.take(id, head.method, head.method === 'CONNECT' ? undefined : length)
-    // The state comes first: a response within the call must not reset a request that is whole.
+    // Update the state first, so that a synchronous response does not reset a complete request.
     if (isLast) stream.peerEnd([])
     this.host.request(stream, head, !isLast)
-    assert(stream.isAttended, 'a request gets a handler at once')
+    assert(stream.isAttended, 'the host must attach a handler to the stream, or finish or reset it')
   }
 
   private take(id: number, method: string, expectedBytes: number | undefined): Http2Stream {
@@ -122,12 +126,13 @@ export class ServerConnection extends Connection<ServerHost> {
     return this.streams.add(id, method, expectedBytes)
   }
 
-  /** It is routed nowhere, so it counts as a refusal. */
+  /** A malformed request is never routed, so it counts against the `refusal` flood limit. */
   private malformed(id: number, mistake: Malformed, list: Fields, isLast: boolean): void {
     if (!this.count('refusal')) return
     const stream = this.take(id, '', undefined)
     this.host.malformed(stream, mistake, list)
-    // curl drops the response if an error ends its upload, so that is only told to stop (§8.1).
+    // curl discards the response if its upload fails with an error, so stop it with NO_ERROR
+    // (§8.1).
     if (isLast) stream.abort({ kind: 'malformed', code: ErrorCode.protocol, detail: mistake.rule })
     else stream.finish()
   }

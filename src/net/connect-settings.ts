@@ -6,8 +6,8 @@ import { endpointIdError } from './endpoint-id.ts'
 import { clientTlsSection } from './tls/settings.ts'
 
 /**
- * The settings of a connection to a port of Piko. `again` is the sentence about retries in the help
- * of the timeout.
+ * Settings for connecting to a Piko port. `retryHelp` is a sentence about retries that is appended
+ * to the timeout's help text.
  */
 export function connectFields(again: string) {
   return {
@@ -24,30 +24,32 @@ export function connectFields(again: string) {
     timeoutMs: duration({
       default: '30s',
       required: true,
-      help: `How long one attempt to connect may take. ${again}`,
+      help: `Timeout for each connection attempt. ${again}`,
     }),
     proxyUrl: url({
       ifEmpty: 'harmless',
       help:
-        'HTTP proxy to connect through, by CONNECT: http://user:password@proxy:3128, or https. ' +
-        'Default: that of the environment variables HTTPS_PROXY (for https URLs), HTTP_PROXY or ' +
-        'ALL_PROXY. Hosts in NO_PROXY are reached without it.',
+        'HTTP or HTTPS proxy to tunnel through with CONNECT, such as ' +
+          'http://user:password@proxy:3128. Defaults to the HTTPS_PROXY (for https URLs), ' +
+          'HTTP_PROXY or ALL_PROXY environment variable. Hosts in NO_PROXY bypass the proxy.',
     }),
     tls: clientTlsSection('Piko'),
   }
 }
 
-/** The id of an endpoint that nodes accept. */
+/** A setting that holds a valid endpoint ID. */
 export function endpointIdField(help: string) {
   return text({
     required: true,
     help,
-    allowed: 'up to 255 bytes without control characters, such as the CR of a file from Windows',
+    allowed: 'up to 255 bytes without control characters (such as a CR from a Windows line ending)',
     check: (id) => endpointIdError(id, ''),
   })
 }
 
-/** The ids in the list `at` that are too long together with the id of their tenant. */
+/**
+ * Reports the endpoint IDs in the list setting `at` that are too long once the tenant ID is added.
+ */
 export function* longEndpointIds(
   at: string,
   items: readonly { readonly endpointId: string }[],

@@ -9,7 +9,7 @@ function labels(...argv: readonly string[]): unknown {
   return loadConfig(CONFIG, { argv }).labels
 }
 
-test('labelList: reads names and values', () => {
+test('labelList: parses name=value pairs', () => {
   expect(labels('--labels', 'version=canary,region=')).toEqual([
     ['version', 'canary'],
     ['region', ''],
@@ -17,7 +17,7 @@ test('labelList: reads names and values', () => {
   expect(labels('--labels', 'formula=a=b')).toEqual([['formula', 'a=b']])
 })
 
-test('labelList: refuses what nodes would not accept', () => {
+test('labelList: rejects labels that nodes would not accept', () => {
   expect(() => labels('--labels', 'canary')).toThrow('labels is not a label')
   expect(() => labels('--labels', 'Version=1')).toThrow('labels is not a label')
   expect(() => labels('--labels', `a=${'x'.repeat(65)}`)).toThrow('labels is not a label')

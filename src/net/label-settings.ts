@@ -7,7 +7,7 @@ import {
 import { defineField, type Kind } from '../config/schema/field.ts'
 import { list, type List } from '../config/schema/section.ts'
 
-/** A label of a listener: `version=canary`. */
+/** A listener label, such as `version=canary`. */
 export type Label = readonly [name: string, value: string]
 
 interface LabelListOptions {
@@ -26,12 +26,12 @@ const LABEL: Kind<Label> = {
   parse(text, name) {
     const at = text.indexOf('=')
     const label = [text.slice(0, at), text.slice(at + 1)] as const
-    return at > 0 && isLabel(...label) ? { value: label } : { refused: `${name} is not a label` }
+    return at > 0 && isLabel(...label) ? { value: label } : { refused: `${name} is not a valid label` }
   },
   format: ([name, value]) => (name === '' ? '' : `${name}=${value}`),
 }
 
-/** The labels of a listener, or those that it must have. */
+/** A setting that holds a list of labels: either a listener's own, or a selector for listeners. */
 export function labelList(options: LabelListOptions): List<Label> {
   const { help, required = false, ifEmpty = 'harmless' } = options
   return list({
@@ -40,10 +40,10 @@ export function labelList(options: LabelListOptions): List<Label> {
     help,
     required,
     check(labels) {
-      if (labels.length > LABELS_MAX) return `labels are more than ${LABELS_MAX}`
+      if (labels.length > LABELS_MAX) return `at most ${LABELS_MAX} labels are allowed`
       const names = labels.map(([name]) => name)
       const twice = names.find((name, i) => names.indexOf(name) !== i)
-      return twice === undefined ? undefined : `labels have ${twice} twice`
+      return twice === undefined ? undefined : `duplicate label ${twice}`
     },
   })
 }

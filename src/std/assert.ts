@@ -1,18 +1,18 @@
-/** A broken invariant: a defect in Piko, never something that a peer or a user can cause. */
+/** A violated invariant. This is always a bug in Piko, never something a peer or user can cause. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
 
 /**
- * Throws when `condition` is false: Piko does not carry on from an impossible state. Remote input
- * never reaches an assertion; it is validated and refused before.
+ * Throws if `condition` is false, so that Piko never continues in an impossible state. Remote input
+ * must be validated before it can reach an assertion.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition)
-    throw new AssertionError(`${message} (this is a defect in Piko, please report it)`)
+    throw new AssertionError(`${message} (this is a bug in Piko, please report it)`)
 }
 
-/** The `default` of an exhaustive switch: the compiler proves that no value arrives here. */
+/** For the `default` case of an exhaustive switch. The compiler checks that it is unreachable. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unexpected value ${JSON.stringify(value)}`)
 }

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { Backoff } from './backoff.ts'
 
-test('delays double up to the maximum, with jitter on top', () => {
+test('delays double up to the maximum, plus jitter', () => {
   const backoff = new Backoff({ minMs: 100, maxMs: 1_000, jitter: 0.1 }, () => 0.5)
   const delays = Array.from({ length: 6 }, () => backoff.nextMs())
   expect(delays).toEqual([105, 210, 420, 840, 1_050, 1_050])
 })
 
-test('after a success the first delay is the smallest again', () => {
+test('reset() returns to the minimum delay', () => {
   const backoff = new Backoff({ minMs: 100, maxMs: 1_000, jitter: 0 }, () => 0)
   backoff.nextMs()
   backoff.nextMs()

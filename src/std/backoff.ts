@@ -9,20 +9,17 @@ interface Growth {
 export interface BackoffOptions {
   readonly minMs: number
   readonly maxMs: number
-  /**
-   * Share of the delay that is added at random, so that clients do not reconnect all at once: 0 to
-   * 1.
-   */
+  /** The maximum random fraction (0 to 1) added to each delay, to avoid a thundering herd. */
   readonly jitter: number
 }
 
 /**
- * The delays of the Go Piko's clients, except for the maximum, which is 15 s there: a
- * listener must reconnect within 10 s of its nodes' return.
+ * The same backoff as the Go Piko's clients, except that their maximum is 15 s. Ours is lower,
+ * because a listener must reconnect within 10 s of the nodes coming back.
  */
 export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jitter: 0.1 }
 
-/** The delay after so many earlier failures: `minMs`, times `factor` for each, `maxMs` at most. */
+/** Returns the exponential backoff delay: `minMs * factor ** failures`, capped at `maxMs`. */
 export function growingMs(
   failures: number,
   { minMs, maxMs = Infinity, factor = 2 }: Growth,
@@ -30,7 +27,7 @@ export function growingMs(
   return Math.min(maxMs, minMs * factor ** failures)
 }
 
-/** Growing delays between attempts: min, ×2, ×2, … up to max, each with jitter on top. */
+/** Exponential backoff: the delay doubles from `minMs` up to `maxMs`, plus jitter. */
 export class Backoff {
   private readonly options: BackoffOptions
   private readonly random: Random
@@ -41,14 +38,14 @@ export class Backoff {
     this.random = random
   }
 
-  /** The delay before the next attempt, in milliseconds. */
+  /** Returns the delay before the next attempt. */
   nextMs(): number {
     const delayMs = growingMs(this.attempts, this.options)
     this.attempts += 1
     return Math.round(delayMs * (1 + this.options.jitter * this.random()))
   }
 
-  /** After a success: the next failure starts from the smallest delay again. */
+  /** Resets the delay to the minimum. Call after a success. */
   reset(): void {
     this.attempts = 0
   }

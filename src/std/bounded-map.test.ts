@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { BoundedMap, BoundedSet } from './bounded-map.ts'
 
-test('BoundedMap: a new key drops the oldest, and a key that is set again keeps its place', () => {
+test('BoundedMap: a new key evicts the oldest, and setting an existing key keeps its position', () => {
   const map = new BoundedMap<string, number>(2)
   map.set('a', 1).set('b', 2).set('a', 3)
   expect(Object.fromEntries(map)).toEqual({ a: 3, b: 2 })
@@ -10,7 +10,7 @@ test('BoundedMap: a new key drops the oldest, and a key that is set again keeps 
   expect([...map.keys()]).toEqual(['b', 'c'])
 })
 
-test('BoundedMap: holds what a Map holds whose first key is dropped by hand', () => {
+test('BoundedMap: behaves like a Map whose first key is evicted manually', () => {
   const action = fc.constantFrom('set', 'set', 'set', 'set', 'delete', 'delete', 'clear')
   const steps = fc.array(fc.tuple(action, fc.nat(11)), { size: 'large' })
   fc.assert(
@@ -25,7 +25,7 @@ test('BoundedMap: holds what a Map holds whose first key is dropped by hand', ()
   )
 })
 
-test('BoundedSet: a key is new again once it was dropped', () => {
+test('BoundedSet: an evicted key counts as new again', () => {
   const set = new BoundedSet<string>(2)
   const isNew = ['a', 'b', 'a', 'c', 'a'].map((key) => set.add(key))
   expect(isNew).toEqual([true, true, false, true, true])

@@ -1,12 +1,12 @@
 /**
- * A `Map` of at most `sizeMax` entries: a new key beyond that drops the oldest one. As in any
- * `Map`, a key that is set again keeps its place. To make it the newest, delete it first.
+ * A `Map` with at most `sizeMax` entries, which evicts the oldest key when full (FIFO). As in any
+ * `Map`, setting an existing key keeps its position; delete it first to make it the newest.
  */
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   private readonly sizeMax: number
   /**
-   * Its next key is the oldest. It is kept because V8 leaves a hole for each deleted entry, and a
-   * new iterator would step over all holes for every key that is dropped.
+   * An iterator positioned at the oldest key. It is reused because V8 leaves a hole for each
+   * deleted entry, and a new iterator would have to skip all holes on every eviction.
    */
   private oldest: Iterator<Key> | undefined
   private deletedCount = 0
@@ -24,7 +24,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
   override delete(key: Key): boolean {
     if (!super.delete(key)) return false
-    // An iterator that rests keeps alive every table that V8 has replaced since its last step.
+    // An idle iterator retains every hash table that V8 has replaced since it last advanced.
     this.deletedCount = (this.deletedCount + 1) % this.sizeMax
     if (this.deletedCount === 0) this.oldest = undefined
     return true
@@ -36,7 +36,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
   }
 }
 
-/** Remembers the last `sizeMax` different keys that were added. */
+/** A set of the `sizeMax` most recently added distinct keys. */
 export class BoundedSet<Key> {
   private readonly map: BoundedMap<Key, true>
 
@@ -55,7 +55,7 @@ export class BoundedSet<Key> {
     return true
   }
 
-  /** The oldest first. */
+  /** Returns the keys, oldest first. */
   values(): Iterable<Key> {
     return this.map.keys()
   }

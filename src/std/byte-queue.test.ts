@@ -41,7 +41,7 @@ test('clear leaves an empty queue that can be used again', () => {
   expect([...queue.shift(5)]).toEqual([9])
 })
 
-test('small chunks in a row leave together, and a large one is not copied', () => {
+test('consecutive small chunks are coalesced, and a large chunk is not copied', () => {
   const queue = new ByteQueue()
   const large = new Uint8Array(256)
   for (const chunk of [Uint8Array.of(1), Uint8Array.of(2, 3), large]) queue.push(chunk)

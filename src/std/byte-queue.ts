@@ -1,20 +1,20 @@
 import { assert } from './assert.ts'
 
-/** Chunks below this size are copied together when they follow each other. */
+/** Consecutive chunks below this size are coalesced. */
 const SMALL_BYTES = 256
 
 /**
- * A FIFO queue of bytes, kept as the chunks that were pushed. Only small chunks in a row are
- * copied, so that they leave in one frame.
+ * A FIFO byte queue that stores the pushed chunks by reference. Only consecutive small chunks are
+ * copied, so that they can be sent in one frame.
  *
  *     push →  [ chunk ][ chunk ][ chu ── offset ──▶ nk ]  → shift
  *              tail                                head
  */
 export class ByteQueue {
   private chunks: Uint8Array[] = []
-  /** Index of the oldest chunk; the slots before it are empty and removed from time to time. */
+  /** The index of the oldest chunk. The consumed slots before it are compacted periodically. */
   private head = 0
-  /** How many bytes of the oldest chunk were shifted already. */
+  /** How many bytes of the oldest chunk have been consumed. */
   private offset = 0
   private length = 0
 
@@ -29,9 +29,9 @@ export class ByteQueue {
     this.length += bytes.length
   }
 
-  /** Removes and returns the next run, of `bytesMax` bytes at most. */
+  /** Removes and returns up to `bytesMax` bytes from the front. */
   shift(bytesMax: number): Uint8Array {
-    assert(this.length > 0 && bytesMax > 0, 'shift needs bytes and room')
+    assert(this.length > 0 && bytesMax > 0, 'shift() requires a non-empty queue and a positive size')
     const smallBytes = this.smallRunBytes(bytesMax)
     const first = this.shiftView(bytesMax)
     if (smallBytes <= first.length) return first
@@ -52,7 +52,7 @@ export class ByteQueue {
     this.length = 0
   }
 
-  /** The bytes of the small chunks at the front, up to `bytesMax`. */
+  /** Returns the total size of the consecutive small chunks at the front, capped at `bytesMax`. */
   private smallRunBytes(bytesMax: number): number {
     const { chunks } = this
     let byteCount = -this.offset

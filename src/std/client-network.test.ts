@@ -11,11 +11,11 @@ test.each([
   ['203.0.113.9:50123', '203.0.113.9'],
   ['[2001:db8::7]:50123', '2001:db8::/64'],
   ['', ''],
-])('clientNetwork: %s is the client %s', (address, client) => {
+])('clientNetwork: maps %s to %s', (address, client) => {
   expect(clientNetwork(address)).toBe(client)
 })
 
-test('every spelling of an IPv6 address has the same network', () => {
+test('every notation of an IPv6 address maps to the same /64', () => {
   fc.assert(
     fc.property(fc.ipV6(), (address) => {
       expect(clientNetwork(address)).toBe(clientNetwork(`[${address}]:80`))

@@ -1,13 +1,15 @@
 import { parseHostPort } from './host-port.ts'
 import { ipBytes, ipText } from './ip-address.ts'
 
-/** An IPv6 address that begins as its /64 is written. Parsing would cost a tenth of a request. */
+/**
+ * Fast path for an IPv6 address whose /64 is already canonical. Parsing would add 10 % per request.
+ */
 const USUAL_IPV6 = /^((?:[1-9a-f][\da-f]{0,3}:){4})[\da-f:]+$/
 
 /**
- * What counts as one client where clients share something: an IPv4 address, or the /64 of an IPv6
- * address, within which a host picks addresses at will (RFC 8981). Other texts stay as they are,
- * but without a port: some proxies write that of each connection into X-Forwarded-For.
+ * Returns the key that identifies a client for shared limits: its IPv4 address, or the /64 of its
+ * IPv6 address, within which a host can pick any address (RFC 8981). Other strings are returned
+ * unchanged. Any port is stripped, since some proxies include it in X-Forwarded-For.
  */
 export function clientNetwork(address: string): string {
   if (!address.includes(':')) return address

@@ -23,7 +23,7 @@ test.each(['', '1', '10', '1 s', 's', '-1s', '1w', '1s ', '1m30', 'NaN'])(
   },
 )
 
-test('a formatted duration parses back', () => {
+test('a formatted duration round-trips through the parser', () => {
   fc.assert(
     fc.property(fc.nat({ max: 1_000_000_000 }), (durationMs) => {
       expect(parseDuration(formatDuration(durationMs))).toBeCloseTo(durationMs, 6)
@@ -53,7 +53,7 @@ test.each([
   expect(formatElapsed(durationMs)).toBe(expected)
 })
 
-test('formatElapsed shows no errors of rounding', () => {
+test('formatElapsed shows no floating-point rounding errors', () => {
   expect([10_353.102, 109_188.518].map(formatElapsed)).toEqual(['10.353102s', '1m49.188518s'])
 })
 

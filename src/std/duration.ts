@@ -1,6 +1,6 @@
 export const DAY_MS = 86_400_000
 
-/** Timers of Node hold 31 bits of milliseconds, and fire at once when they are given more. */
+/** Node's timer delays are limited to 31 bits. A larger delay fires immediately. */
 export const TIMER_MAX_MS = 2 ** 31 - 1
 
 const UNIT_MS: Readonly<Record<string, number>> = {
@@ -17,9 +17,9 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/y
 
 /**
- * Reads a duration as Go writes it (`1m30s`, `100ms`, `1.5h`, `0`) into milliseconds; undefined
- * when `text` is none. Source: Go's time.ParseDuration, without negative values, and with `d` for
- * 24 hours.
+ * Parses a Go-style duration (`1m30s`, `100ms`, `1.5h`, `0`) into milliseconds, or returns
+ * undefined. Follows Go's time.ParseDuration, but without negative values and with `d` for 24
+ * hours.
  */
 export function parseDuration(text: string): number | undefined {
   if (text === '0') return 0
@@ -33,7 +33,7 @@ export function parseDuration(text: string): number | undefined {
   return text === '' ? undefined : totalMs
 }
 
-/** Writes milliseconds as the shortest exact Go duration: 90_000 → `1m30s`. */
+/** Formats milliseconds as the shortest exact Go duration: 90_000 → `1m30s`. */
 export function formatDuration(durationMs: number): string {
   if (durationMs === 0) return '0s'
   if (durationMs < 1_000) return `${durationMs}ms`
@@ -47,18 +47,18 @@ export function formatDuration(durationMs: number): string {
     if (count > 0) text += `${count}${unit}`
     restMs -= count * unitMs
   }
-  // To the nanosecond, as Go does: further digits are errors of rounding.
+  // Round to nanoseconds, as Go does. Further digits are floating-point noise.
   return restMs > 0 ? `${text}${Math.round(restMs * 1e6) / 1e9}s` : text
 }
 
-/** `.001` to `.999`, without zeros at the end. */
+/** The fractions `.001` to `.999`, without trailing zeros. */
 const THOUSANDTHS = Array.from({ length: 1_000 }, (_, index) =>
   (index / 1_000).toString().slice('0'.length),
 )
 
 /**
- * As `formatDuration`, to the microsecond, for log lines: formatting a number that is not an
- * integer would take a third of a microsecond.
+ * A faster `formatDuration` for log lines, with microsecond precision. It avoids formatting a
+ * non-integer number, which takes about 0.3 µs.
  */
 export function formatElapsed(durationMs: number): string {
   const microseconds = Math.round(durationMs * 1_000)

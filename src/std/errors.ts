@@ -9,25 +9,25 @@ export class CodedError<Code extends string = string> extends Error {
   }
 }
 
-/** A thrown value as an Error: `catch` clauses receive `unknown`. */
+/** Converts any thrown value to an Error. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }
 
-/** The `code` of an error of ours or of the operating system (`ECONNREFUSED`), else undefined. */
+/** Returns the string `code` of a CodedError or system error (such as `ECONNREFUSED`), if any. */
 export function errorCode(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined
   return typeof error.code === 'string' ? error.code : undefined
 }
 
-/** One line for people: the message and its causes, outermost first. */
+/** Formats an error and its chain of causes as one line, outermost first. */
 export function describeError(thrown: unknown): string {
   const parts: string[] = []
   let error: unknown = thrown
   while (error !== undefined && error !== null && parts.length < 5) {
     parts.push(messageOf(error))
     error = error instanceof Error ? error.cause : undefined
-    // Libraries put details there, which have no text.
+    // Some libraries put a plain object in `cause`, which has no useful string form.
     if (typeof error === 'object' && !(error instanceof Error)) break
   }
   return parts.join(': ')

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FairShares } from './fair-shares.ts'
 
-test('FairShares: each client gets half of what is free, until nothing is', () => {
+test('FairShares: each client can take half of the free slots, until none are left', () => {
   const shares = new FairShares(8)
   const takeAll = (client) => Array.from({ length: 9 }, () => shares.take(client)).filter(Boolean)
   expect(['a', 'b', 'c', 'd', 'e'].map((client) => takeAll(client).length)).toEqual([4, 2, 1, 1, 0])

@@ -1,11 +1,11 @@
 /**
- * Shares a number of places among clients that cannot wait for one. A client gets a place only
- * while it holds fewer than are free: one client takes half of them at most, the next one half of
- * the rest, and so on.
+ * A non-blocking semaphore that divides its slots fairly among clients. A client gets a slot only
+ * while it holds fewer than remain free, so one client can take at most half, the next half of the
+ * rest, and so on.
  */
 export class FairShares {
   private readonly placesMax: number
-  /** By client; none is 0. */
+  /** The slots held by each client. Clients with none have no entry. */
   private readonly held = new Map<string, number>()
   private total = 0
 
@@ -17,7 +17,7 @@ export class FairShares {
     return this.total === 0
   }
 
-  /** Whether the client gets a place, which it then has to release. */
+  /** Tries to acquire a slot. If it returns true, the caller must `release` the slot. */
   take(client: string): boolean {
     const held = this.held.get(client) ?? 0
     if (held >= this.placesMax - this.total) return false

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { evictions } from './held-budget.ts'
 
-test('evictions: the client that holds the most loses streams, not the largest stream', () => {
+test('selectEvictions: evicts from the client that buffers the most, not simply the largest stream', () => {
   const holder = (client, heldBytes) => ({ client, heldBytes, movedMs: 0, evict() {} })
   const holders = [
     holder('192.0.2.1', 300),

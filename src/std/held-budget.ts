@@ -1,43 +1,48 @@
 import { clientNetwork } from './client-network.ts'
 
 /**
- * Windows grow only while their growth and the held bytes take less than this share of a limit, so
- * that readers that stop at a large window cannot use it up.
+ * Windows may grow only while their growth plus the buffered bytes stays below this fraction of the
+ * limit, so that stalled readers with large windows cannot exhaust it.
  */
 export const GROWN_SHARE = 1 / 4
 
-/** An eviction goes down to this share of the limit, so that the next one is not due at once. */
+/** Eviction frees memory down to this fraction of the limit, so it does not recur immediately. */
 const KEPT_SHARE = 7 / 8
 
-/** Bytes that wait for a reader, mostly those of one stream. */
+/** Something that buffers received bytes for a reader, usually a stream. */
 export interface Holder {
   readonly heldBytes: number
-  /** The address of the client that they count for; '' if it is not known. */
+  /** The client IP to which the bytes are attributed, or '' if unknown. */
   readonly client: string
-  /** When the reader took bytes last, or began to fall behind. */
+  /** When the reader last consumed data, or started to fall behind. */
   readonly movedMs: number
-  /** Ends the request, which releases the bytes. `limit` is the one that was exceeded. */
+  /**
+   * Aborts the request to free its bytes. `limit` says whether the per-connection limit (`own`) or
+   * the shared budget was exceeded.
+   */
   evict(limit: 'own' | 'budget'): void
 }
 
-/** A session or a connection. */
+/** The buffer holders of one tunnel session or HTTP/2 connection. */
 export interface HolderSet {
   readonly heldBytes: number
   holders(): Iterable<Holder>
 }
 
-/** A limit on unconsumed bytes that sessions and connections share. */
+/** A limit on received but unconsumed bytes, shared by sessions and connections. */
 export interface HeldBudget {
-  /** Makes the holders of a set known, until `leave`. */
+  /** Registers a set's holders as eviction candidates, until `leave` is called. */
   join?(set: HolderSet): void
   leave?(set: HolderSet): void
-  /** Counts bytes that were received or, if negative, consumed. This may evict any holder. */
+  /** Records bytes received or, if negative, consumed. This may evict any holder. */
   hold(byteCount: number, nowMs: number): void
-  /** Counts the growth of a window, or its return if negative. Returns false to refuse it. */
+  /**
+   * Reserves memory for window growth, or releases it if negative. Returns false to deny growth.
+   */
   grow(byteCount: number): boolean
 }
 
-/** The holders of one client. */
+/** One client's buffer holders and their total size. */
 export interface Holdings {
   heldBytes: number
   readonly holders: Holder[]
@@ -57,17 +62,17 @@ export function holdingsByClient(holders: Iterable<Holder>): Map<string, Holding
 }
 
 /**
- * The holders to evict, in this order, when a set exceeds `bytesMax`.
+ * Selects the holders to evict, in order, when a set exceeds `bytesMax`.
  *
- * A peer may fill the first window of a stream without asking, so flow control cannot always wait,
- * and then a stream has to go. That must not be the one whose bytes happen to arrive: it may be a
- * bystander's. The client that holds the most loses a stream, again and again. Of its streams, the
- * one goes first that has held the most bytes for the longest time.
+ * A peer may fill a stream's initial window without asking, so backpressure is not always enough
+ * and a stream must be reset. The stream that happened to receive data last may be innocent.
+ * Instead, streams are repeatedly taken from the client that buffers the most, starting with the
+ * one that has buffered the most bytes for the longest time.
  */
 export function evictions(set: HolderSet, bytesMax: number, nowMs: number): Holder[] {
   const burden = ({ heldBytes, movedMs }: Holder): number =>
     heldBytes * Math.max(1, nowMs - movedMs)
-  /** `clientBytes` is what its client still holds when it is this holder's turn. */
+  /** `clientBytes` is what the client would still buffer just before this holder is evicted. */
   const ranked: { holder: Holder; clientBytes: number }[] = []
   for (const holdings of holdingsByClient(set.holders()).values()) {
     let clientBytes = holdings.heldBytes

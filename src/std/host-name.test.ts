@@ -7,11 +7,11 @@ test.each([
   ['app.example.com.', 'app.example.com'],
   ['LOCALHOST', 'localhost'],
   ['[::1]:80', '[::1]'],
-])('hostNameOf: %s is %s', (host, name) => {
+])('normalizeHost: normalizes %s to %s', (host, name) => {
   expect(hostNameOf(host)).toBe(name)
 })
 
-test('findByHost: a name goes before the wildcard, which stands for one label', () => {
+test('findByHost: an exact name takes precedence over a wildcard, which matches one label', () => {
   const values = new Map([
     ['app.example.com', 'exact'],
     ['*.example.com', 'wildcard'],

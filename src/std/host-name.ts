@@ -1,5 +1,5 @@
 /**
- * The form in which host names are compared: lower case, without a port and a trailing dot.
+ * Normalizes a host for comparison: lowercases it, and strips the port and any trailing dot.
  * `App.Example.com.:8000` → `app.example.com`.
  */
 export function hostNameOf(host: string): string {
@@ -7,8 +7,8 @@ export function hostNameOf(host: string): string {
 }
 
 /**
- * The value for a host name: that of the name itself, else that of the wildcard above it. An
- * asterisk stands for one label, as in certificates (RFC 9525 §6.3).
+ * Looks up a host name, falling back to its wildcard. A wildcard matches exactly one label, as in
+ * certificates (RFC 9525 §6.3).
  *
  *     app.example.com ─▶ "app.example.com" ─▶ "*.example.com"
  */
@@ -27,7 +27,7 @@ const HOST_PATTERN = /^(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*$/
 
 const HOST_CHARACTERS_MAX = 253
 
-/** Whether `text` is a name in the form of hostNameOf, or such a name below `*.`. */
+/** Whether `text` is a normalized host name, optionally prefixed with `*.`. */
 export function isHostOrWildcard(text: string): boolean {
   return text.length <= HOST_CHARACTERS_MAX && HOST_PATTERN.test(text)
 }

@@ -6,14 +6,14 @@ test.each([
   ['localhost:0', 'localhost', 0],
   ['10.0.0.1:65535', '10.0.0.1', 65_535],
   ['[::1]:80', '::1', 80],
-])('%s is a host and a port, and is written back the same', (text, host, port) => {
+])('%s parses as a host and port, and round-trips', (text, host, port) => {
   const parsed = parseHostPort(text)
   expect(parsed).toEqual({ host, port })
   expect(formatHostPort({ host, port })).toBe(text)
 })
 
 test.each(['', '8000', 'a:', 'a:65536', 'a:-1', '::1:80', 'a b:80', 'http://a:80', '[x]:1'])(
-  '%j is none',
+  '%j is not a valid host and port',
   (text) => {
     expect(parseHostPort(text)).toBeUndefined()
   },

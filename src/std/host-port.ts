@@ -5,8 +5,8 @@ export interface HostPort {
 }
 
 /**
- * Reads `host:port`, `:port`, `1.2.3.4:port` or `[::1]:port`; undefined when `text` is none of
- * them. Ports are 0 to 65535.
+ * Parses `host:port`, `:port`, `1.2.3.4:port` or `[::1]:port`, with a port from 0 to 65535. Returns
+ * undefined for anything else.
  */
 export function parseHostPort(text: string): HostPort | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):(\d{1,5})$/.exec(text)
@@ -16,7 +16,7 @@ export function parseHostPort(text: string): HostPort | undefined {
   return { host: match[1] ?? match[2] ?? '', port }
 }
 
-/** Reads a decimal port, 0 to 65535. */
+/** Parses a decimal port number from 0 to 65535. */
 export function parsePort(text: string): number | undefined {
   if (!/^\d{1,5}$/.test(text)) return undefined
   const port = Number(text)
@@ -37,7 +37,7 @@ function isIpv4(host: string): boolean {
   return parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255)
 }
 
-/** Whether a port bound to `address` can be reached from this machine only. */
+/** Whether `address` is a loopback address or `localhost`. */
 export function isLoopback(address: string): boolean {
   return /^(?:(?:::ffff:)?127(?:\.\d{1,3}){3}|::1|localhost)$/i.test(address)
 }

@@ -37,9 +37,9 @@ test('IdMap behaves as a Map, for any order of adding and deleting', () => {
   )
 })
 
-test('members with the same wanted slot can be deleted in any order', () => {
+test('members that collide on the same slot can be deleted in any order', () => {
   const map = new IdMap<{ id: number }>()
-  // With 64 slots, all of these ids want the first one.
+  // With 64 slots, all of these IDs hash to the first one.
   for (const id of [0, 128, 256]) map.add({ id })
   map.delete(0)
   expect(map.get(128)).toEqual({ id: 128 })

@@ -1,22 +1,22 @@
-/** The smallest capacity with members; every capacity is a power of two. */
+/** The minimum capacity once the map is in use. Capacities are powers of two. */
 const CAPACITY_MIN = 64
 
-/** An object with an id that never changes. */
+/** An object with an immutable numeric ID. */
 export interface Proof {
   readonly id: number
 }
 
 /**
- * A map of members by id, for sets whose members change all the time:
+ * An open-addressing hash map keyed by ID, for entries with high churn:
  *
- *     slot:  0    1    2    3    4    5    6    7        wanted: (id >>> 1) mod capacity
- *           [16] [  ] [ 4] [ 6] [20] [  ] [  ] [14]      taken: the next free one after it
- *                       ▲         ╰─ wanted 2; 2 and 3 were taken
+ *     slot:  0    1    2    3    4    5    6    7        home slot: (id >>> 1) mod capacity
+ *           [16] [  ] [ 4] [ 6] [20] [  ] [  ] [14]      on collision: linear probing
+ *                       ▲         ╰─ home slot 2, but 2 and 3 were occupied
  *
- * A `Map` moves to a new table every few insertions and leaves the old table, with its members of
- * that moment, to the garbage collector. Each table points to the next, so that one table in the
- * old generation keeps every later member alive until the next full collection. This map leaves no
- * tables behind; at most half of the slots are taken.
+ * Under churn, a `Map` rehashes every few insertions and leaves its old table, still holding its
+ * entries, to the garbage collector. Each table points to its successor, so one table in the old
+ * generation keeps all later entries alive until the next full GC. This map creates no such
+ * garbage. Its load factor is at most 0.5.
  */
 export class IdMap<T extends Proof> {
   private slots: (T | undefined)[] = []
@@ -36,7 +36,7 @@ export class IdMap<T extends Proof> {
     }
   }
 
-  /** Adds a member whose id is not in the map. */
+  /** Adds a member, whose ID must not already be in the map. */
   add(member: T): void {
     if (2 * (this.count + 1) > this.slots.length) {
       this.resize(Math.max(CAPACITY_MIN, 2 * this.slots.length))
@@ -45,7 +45,7 @@ export class IdMap<T extends Proof> {
     place(this.slots, member)
   }
 
-  /** Removes the member with this id; false when there is none. */
+  /** Removes the member with this ID. Returns false if there is none. */
   delete(id: number): boolean {
     if (this.count === 0) return false
     const { slots } = this
@@ -63,12 +63,12 @@ export class IdMap<T extends Proof> {
     return true
   }
 
-  /** A copy of the present members, in no order: the map may change while a caller iterates. */
+  /** Returns an unordered snapshot, so that the map may change while the caller iterates. */
   members(): T[] {
     return this.slots.filter((member) => member !== undefined)
   }
 
-  /** Empties a slot and moves back the members that were displaced past it. */
+  /** Empties a slot using backward-shift deletion. */
   private close(emptied: number): void {
     const { slots } = this
     const mask = slots.length - 1
@@ -77,7 +77,7 @@ export class IdMap<T extends Proof> {
     for (let at = (gap + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
       const member = slots[at] as T
       const wanted = (member.id >>> 1) & mask
-      // The member may move when its wanted slot is not between the gap and its present slot.
+      // A member can move back only if its home slot is not between the gap and its current slot.
       if (((at - wanted) & mask) < ((at - gap) & mask)) continue
       slots[gap] = member
       slots[at] = undefined

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ipBytes, ipText } from './ip-address.ts'
 
-test('ipText: what ipBytes reads, in the form that sockets report', () => {
+test('formatIp: formats the result of parseIp the way sockets report addresses', () => {
   const group = fc.oneof(fc.constant(0), fc.nat(65_535)).map((value) => value.toString(16))
   const ipv6 = fc.array(group, { minLength: 8, maxLength: 8 }).map((groups) => groups.join(':'))
   const mapped = fc.tuple(group, group).map((groups) => `0:0:0:0:0:ffff:${groups.join(':')}`)
@@ -13,7 +13,8 @@ test('ipText: what ipBytes reads, in the form that sockets report', () => {
         address: text,
         family: isIP(text) === 4 ? 'ipv4' : 'ipv6',
       })
-      // Only the IPv4-mapped form is ours; the system writes other embedded ones with dots, too.
+      // We use dotted notation only for IPv4-mapped addresses; the system uses it for other
+      // embedded ones too.
       fc.pre(!/^::[\da-f.]+$/.test(address))
       const bytes = ipBytes(text) as Uint8Array
       expect(ipText(bytes)).toBe(address.replace(/^::ffff:(?=\d+\.)/, ''))
@@ -27,13 +28,13 @@ test.each([
   ['::1', '::1'],
   ['2001:DB8:0:0:1:0:0:1', '2001:db8::1:0:0:1'],
   ['::ffff:192.0.2.1', '192.0.2.1'],
-])('ipText: %s is %s', (text, form) => {
+])('formatIp: normalizes %s to %s', (text, form) => {
   expect(ipText(ipBytes(text) as Uint8Array)).toBe(form)
 })
 
 const NONE = `a 1.2.3 1.2.3.256 1.2.3.4.5 01.2.3.4 1.2.3. [::1] ::1%eth0 : ::: 1::2::3 1:2:3:4:5:6:7
 1:2:3:4:5:6:7:8:9 1::2:3:4:5:6:7:8 ::12345 1.2.3.4::`
 
-test.each(['', ...NONE.split(/\s/)])('ipBytes: "%s" is no address', (text) => {
+test.each(['', ...NONE.split(/\s/)])('parseIp: rejects "%s"', (text) => {
   expect(ipBytes(text)).toBeUndefined()
 })

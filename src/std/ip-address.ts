@@ -1,4 +1,4 @@
-/** The 4 or 16 bytes of an IP address; undefined if `text` is none. */
+/** Parses an IP address into its 4 or 16 bytes. Returns undefined if it is invalid. */
 export function ipBytes(text: string): Uint8Array | undefined {
   if (!text.includes(':')) return ipv4Bytes(text)
   const [front = '', back, ...more] = text.split('::')
@@ -6,15 +6,15 @@ export function ipBytes(text: string): Uint8Array | undefined {
   const after = groupsOf(back ?? '', true)
   if (before === undefined || after === undefined || more.length > 0) return undefined
   const missing = 8 - before.length - after.length
-  // `::` stands for one group or more.
+  // `::` must replace at least one group.
   if (back === undefined ? missing !== 0 : missing < 1) return undefined
   const groups = [...before, ...Array<number>(missing).fill(0), ...after]
   return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]))
 }
 
 /**
- * The address of 4 or 16 bytes as text (RFC 5952). IPv4-mapped ones have the form of IPv4 (RFC 4291
- * §2.5.5.2).
+ * Formats a 4- or 16-byte IP address canonically (RFC 5952). IPv4-mapped addresses are formatted as
+ * IPv4 (RFC 4291 §2.5.5.2).
  */
 export function ipText(bytes: Uint8Array): string {
   const groups = Array.from(
@@ -26,7 +26,7 @@ export function ipText(bytes: Uint8Array): string {
   const { at, length } = longestZeros(groups)
   const text = (part: readonly number[]): string =>
     part.map((group) => group.toString(16)).join(':')
-  // A single group of zeros stays.
+  // A single zero group is not compressed.
   if (length < 2) return text(groups)
   return `${text(groups.slice(0, at))}::${text(groups.slice(at + length))}`
 }
@@ -37,7 +37,9 @@ function ipv4Bytes(text: string): Uint8Array | undefined {
   return isAddress && parts.length === 4 ? Uint8Array.from(parts, Number) : undefined
 }
 
-/** The 16-bit groups of a part. The last 32 bits of an address may have the form of IPv4. */
+/**
+ * Parses the 16-bit groups on one side of `::`. The last 32 bits may be in dotted IPv4 notation.
+ */
 function groupsOf(part: string, isLast: boolean): readonly number[] | undefined {
   if (part === '') return []
   const texts = part.split(':')
@@ -51,7 +53,7 @@ function groupsOf(part: string, isLast: boolean): readonly number[] | undefined 
   return texts.map((text) => Number.parseInt(text, 16))
 }
 
-/** The first of the longest runs of zeros. */
+/** Finds the longest run of zero groups, preferring the first on a tie. */
 function longestZeros(groups: readonly number[]): { readonly at: number; readonly length: number } {
   let longest = { at: 0, length: 0 }
   let length = 0

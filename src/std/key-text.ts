@@ -1,38 +1,38 @@
 /**
- * Tokens, PEM and JSON as people paste and save them. Shared secrets never pass through here: each
- * of their bytes counts.
+ * Cleans up tokens, PEM and JSON that were pasted or saved by hand. Never use this for shared
+ * secrets, where every byte is significant.
  */
 
 const QUOTED = /^["'`“”„‘’](.*)["'`“”‘’]$/s
 
-/** Whether a text stands in straight or typographic quotes. */
+/** Whether a string is enclosed in straight or typographic quotes. */
 export function isQuoted(text: string): boolean {
   return QUOTED.test(text)
 }
 
-/** A text without the byte order mark, blanks, blank lines and quotes around it. */
+/** Strips a byte order mark, whitespace and quotes from around a string. */
 export function unwrapped(text: string): string {
   const trimmed = text.trim()
   return (QUOTED.exec(trimmed)?.[1] ?? trimmed).trim()
 }
 
-/** A token, also if it was copied with the name of its scheme or header. */
+/** Extracts a token, stripping any `Bearer` or `Authorization: Bearer` prefix copied with it. */
 export function bareToken(text: string): string {
   return unwrapped(unwrapped(text).replace(/^(?:[\w-]*authorization:\s*)?bearer\s+/i, ''))
 }
 
-/** One block of a PEM text (RFC 7468). */
+/** One PEM block (RFC 7468). */
 export interface PemBlock {
   /** `CERTIFICATE`, `RSA PRIVATE KEY`, … */
   readonly label: string
-  /** The block in the strict form; undefined if it has no end, or is not base64. */
+  /** The block in strict PEM format. Undefined if it is unterminated or not valid base64. */
   readonly pem: string | undefined
   readonly isEncrypted: boolean
 }
 
 /**
- * All blocks of a text. Text around them, comments, indentation and the kind of line end do no
- * harm, nor do line ends that a variable has turned into blanks or `\n`.
+ * Parses all PEM blocks in a string. Tolerates surrounding text, comments, indentation, any line
+ * ending, and newlines that an environment variable has turned into spaces or a literal `\n`.
  */
 export function pemBlocks(text: string): PemBlock[] {
   const lines = text.replace(/^[ \t]*#.*$/gm, '').replace(/\\[rn]/g, '\n')

@@ -19,11 +19,11 @@ test.each([
   ['http://proxy:3128/@here', 'http://proxy:3128/@here'],
   ['http://[::1]:3128/a@b', 'http://[::1]:3128/a@b'],
   ['file:///etc/keys.json', 'file:///etc/keys.json'],
-])('maskUrl: of %s only %s is shown', (url, shown) => {
+])('maskUrl: masks %s as %s', (url, shown) => {
   expect(maskUrl(url)).toBe(shown)
 })
 
-test('maskUrls: masks each URL of a text, and nothing else', () => {
+test('maskUrls: masks every URL in a string and leaves the rest unchanged', () => {
   const text = '{ a: "http://a:b@c", b: //:d@e, c: http://f?g } me:you@there?'
   expect(maskUrls(text)).toBe('{ a: "http://a:***@c", b: //:***@e, c: http://f?*** } me:you@there?')
 })

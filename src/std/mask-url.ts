@@ -2,8 +2,9 @@
 export const MASK = '***'
 
 /**
- * A URL for people: without its password, a name that stands alone (a token), its query and its
- * fragment. The URL need not be valid: a password with `/` or `#` is what makes many invalid.
+ * Redacts a URL for display by masking its password, a username without a password (likely a
+ * token), the query and the fragment. Works on invalid URLs too, which are often invalid precisely
+ * because a password contains `/` or `#`.
  */
 export function maskUrl(url: string): string {
   const start = /^(?:[a-z][a-z\d+.-]*:)?\/\//i.exec(url)?.[0] ?? ''
@@ -11,7 +12,7 @@ export function maskUrl(url: string): string {
   const at = rest.lastIndexOf('@')
   const name = /^[^:/?#[]*:/.exec(rest)?.[0]
   const tail = rest.search(/[?#]/)
-  // `host:3128/@scope` is a path.
+  // In `host:3128/@scope`, the `@` belongs to the path.
   if (
     name === undefined ||
     at < name.length ||
@@ -19,12 +20,12 @@ export function maskUrl(url: string): string {
   ) {
     return start + withoutTail(rest).replace(/^[^/]*@/, `${MASK}@`)
   }
-  // The `@` may be one of the query, so that all after it is secret, too.
+  // The `@` may be part of the query, so everything after it may be secret too.
   if (tail !== -1 && tail < at) return start + name + MASK
   return start + name + MASK + withoutTail(rest.slice(at))
 }
 
-/** Masks each URL in a text. */
+/** Masks every URL in a string. */
 export function maskUrls(text: string): string {
   return text.replace(/(\/\/\S*[^\s"',\]}])/g, (url) => maskUrl(url))
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { compareNaturally } from './natural-order.ts'
 
-test('compareNaturally: numbers count by their value, also beyond 2^53', () => {
+test('compareNaturally: compares numbers by value, even above 2^53', () => {
   const long = ['pump-90071992547409929', 'pump-90071992547409930']
   const names = [
     'pump',
@@ -21,7 +21,7 @@ test('compareNaturally: numbers count by their value, also beyond 2^53', () => {
 const padded = (text) =>
   text.replaceAll(/\d+/g, (run) => run.padStart(20, '0') + String(run.length).padStart(2, '0'))
 
-test('compareNaturally: it is the order of texts whose numbers have one width', () => {
+test('compareNaturally: matches the lexicographic order of strings with zero-padded numbers', () => {
   const name = fc.string({ unit: fc.constantFrom(...'00129-a\n'.split('')), maxLength: 6 })
   fc.assert(
     fc.property(name, name, name, (common, aEnd, bEnd) => {

@@ -1,7 +1,8 @@
 /**
- * Orders names as people do: `pump-2` before `pump-10`. A run of digits counts as one number, of
- * any length; all else compares by code units. Only equal texts tie (`7` precedes `007`), and no
- * locale has a say, so every node finds the same place for a cursor.
+ * Compares strings in natural sort order, so `pump-2` comes before `pump-10`. A run of digits of
+ * any length compares as a number, and everything else by code unit. Only identical strings tie
+ * (`7` precedes `007`), and the locale is ignored, so every node resolves a pagination cursor to
+ * the same position.
  */
 export function compareNaturally(a: string, b: string): number {
   let at = 0
@@ -16,7 +17,7 @@ export function compareNaturally(a: string, b: string): number {
   return aDigits.length - bDigits.length || compareCodeUnits(aDigits, bDigits) || aEnd - bEnd
 }
 
-/** The order of `sort()` without an argument. */
+/** Compares strings by UTF-16 code unit, like `sort()` without a comparator. */
 export function compareCodeUnits(a: string, b: string): number {
   if (a === b) return 0
   return a < b ? -1 : 1

@@ -1,4 +1,4 @@
-/** A source of uniform numbers in [0, 1): `Math.random` in programs, a seeded one in tests. */
+/** A source of uniform numbers in [0, 1): `Math.random` in production, a seeded PRNG in tests. */
 export type Random = () => number
 
 /**
@@ -15,7 +15,7 @@ export function seededRandom(seed: number): Random {
   }
 }
 
-/** A whole number in [0, below). */
+/** Returns a random integer in [0, below). */
 export function randomBelow(random: Random, below: number): number {
   return Math.floor(random() * below)
 }

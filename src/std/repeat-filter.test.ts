@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RepeatFilter } from './repeat-filter.ts'
 
-test('RepeatFilter: a text is new once in an interval, whatever comes between', () => {
+test('RepeatFilter: lets a message through once per interval, regardless of other messages', () => {
   const filter = new RepeatFilter(10)
   expect(filter.isNew('a', 0)).toBe(true)
   expect(filter.isNew('b', 1)).toBe(true)
@@ -11,7 +11,7 @@ test('RepeatFilter: a text is new once in an interval, whatever comes between', 
   expect(filter.isNew('a', 11)).toBe(true)
 })
 
-test('RepeatFilter: texts without end do not fill the memory', () => {
+test('RepeatFilter: memory stays bounded with any number of distinct messages', () => {
   const filter = new RepeatFilter(10)
   for (let i = 0; i < 100; i++) filter.isNew(String(i), 0)
   expect(filter.isNew('0', 1)).toBe(false)
@@ -19,7 +19,7 @@ test('RepeatFilter: texts without end do not fill the memory', () => {
   expect(filter.isNew('0', 1)).toBe(true)
 })
 
-test('RepeatFilter: with one text in memory, a change is always new', () => {
+test('RepeatFilter: with a capacity of one, a changed message always gets through', () => {
   const filter = new RepeatFilter(10, 1)
   expect(['a', 'a', 'b', 'a'].map((text) => filter.isNew(text, 0))).toEqual([
     true,

@@ -1,12 +1,13 @@
 import { BoundedMap } from './bounded-map.ts'
 
 /**
- * Keeps a log from repeating itself: a text is new once in `intervalMs`. It remembers the last
- * `textsMax` texts. With 1, a text is new again as soon as another one came between.
+ * Suppresses repeated log messages, letting each through at most once per `intervalMs`. It
+ * remembers the last `messagesMax` distinct messages. With 1, only consecutive repeats are
+ * suppressed.
  */
 export class RepeatFilter {
   private readonly intervalMs: number
-  /** By text: until when it is a repetition. */
+  /** Maps each message to the time until which repeats of it are suppressed. */
   private readonly quietUntilMs: BoundedMap<string, number>
 
   constructor(intervalMs: number, textsMax = 100) {
@@ -21,7 +22,7 @@ export class RepeatFilter {
     return true
   }
 
-  /** Every text is new again. */
+  /** Forgets all messages. */
   clear(): void {
     this.quietUntilMs.clear()
   }

@@ -4,7 +4,7 @@ import { CoalescedWrites, SerialQueue } from './serial-queue.ts'
 // oxlint-disable-next-line no-restricted-globals -- all promises that can settle have by then
 const nextTurn = async () => new Promise((resolve) => void setImmediate(resolve))
 
-/** Tasks that end when the test says so. */
+/** Tasks whose completion the test controls. */
 function tasks() {
   const begun = new Map<string, { resolve(value: string): void; reject(error: Error): void }>()
   const task = (name: string) => async () =>
@@ -12,7 +12,7 @@ function tasks() {
   return { begun, task }
 }
 
-test('SerialQueue: a task begins when the one before has ended, even by a failure', async () => {
+test('SerialQueue: a task starts after the previous one settles, even if it failed', async () => {
   const { begun, task } = tasks()
   const queue = new SerialQueue()
   const [first, second] = [queue.run(task('first')), queue.run(task('second'))]
@@ -31,7 +31,7 @@ test('SerialQueue: a task begins when the one before has ended, even by a failur
   expect(await settled).toBe(true)
 })
 
-test('CoalescedWrites: calls during a write share the next one, and not its failure', async () => {
+test('CoalescedWrites: calls during a write share the next write, and are unaffected if the current one fails', async () => {
   const { begun, task } = tasks()
   const writes = new CoalescedWrites<string>()
   const first = writes.run(task('first'))

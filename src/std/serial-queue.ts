@@ -1,6 +1,6 @@
 /**
- * Runs asynchronous tasks one at a time, in the order of the calls. A task never begins within the
- * call that adds it. A task that fails rejects for its callers only, and the next one runs.
+ * Runs async tasks one at a time, in FIFO order. A task never starts synchronously. A failed task
+ * rejects only its own promise, and the next task still runs.
  */
 export class SerialQueue {
   private last: Promise<unknown> = Promise.resolve()
@@ -11,23 +11,24 @@ export class SerialQueue {
     return result
   }
 
-  /** Resolves when all tasks that were added so far have ended. Never rejects. */
+  /** Resolves once all tasks added so far have settled. Never rejects. */
   async settled(): Promise<void> {
     await this.last
   }
 }
 
 /**
- * Runs writes one at a time, and joins all calls that come during a write into one further write.
- * So a slow disk has one write in progress and at most one waiting, however often the data changes.
+ * Runs writes one at a time, coalescing all calls made during a write into a single follow-up
+ * write. A slow disk thus has one write in progress and at most one pending, however often the data
+ * changes.
  */
 export class CoalescedWrites<Result = void> {
   private readonly queue = new SerialQueue()
   private waiting: Promise<Result> | undefined
 
   /**
-   * Settles with a write that began after this call. If one is waiting already, `write` is not
-   * called. Therefore each `write` must take the data as it is when the write begins.
+   * Settles with the result of a write that started after this call. If a write is already pending,
+   * `write` is not called, so every `write` must read the latest data when it starts.
    */
   async run(write: () => Promise<Result>): Promise<Result> {
     this.waiting ??= this.queue.run(async () => {
@@ -37,7 +38,7 @@ export class CoalescedWrites<Result = void> {
     return this.waiting
   }
 
-  /** Resolves when all writes that were asked for so far have ended. Never rejects. */
+  /** Resolves once all writes requested so far have settled. Never rejects. */
   async settled(): Promise<void> {
     await this.queue.settled()
   }

@@ -4,7 +4,7 @@ import { jsonOf, shaped } from './shape.ts'
 const parse = shaped({ id: 'text', count: 'integer?', items: 'list?', data: 'object?' })
 
 test.each([{ id: '' }, { id: 'a', count: 1, items: [], data: {} }, { id: 'a', later: true }])(
-  'shaped: %j has the shape',
+  'shapeValidator: accepts %j',
   (value) => expect(parse(value)).toBe(value),
 )
 
@@ -17,9 +17,9 @@ test.each([
   [{ id: 'a', count: null }],
   [{ id: 'a', items: {} }],
   [{ id: 'a', data: [] }],
-])('shaped: %j has not', (value) => expect(parse(value)).toBeUndefined())
+])('shapeValidator: rejects %j', (value) => expect(parse(value)).toBeUndefined())
 
-test('jsonOf: text that is not JSON is undefined, and null stays null', () => {
+test('tryParseJson: returns undefined for invalid JSON, and null for null', () => {
   const texts = ['{"a":[1]}', 'null', '', '{"secret']
   expect(texts.map((text) => jsonOf(text))).toEqual([{ a: [1] }, null, undefined, undefined])
 })

@@ -14,7 +14,7 @@ const CHECKS = {
   object: isObject,
 } as const satisfies Record<keyof Types, (value: unknown) => boolean>
 
-/** The type of each member of an object; with `?` the member may be missing. */
+/** A schema that maps each property to its type. A `?` suffix makes the property optional. */
 type Shape = Readonly<Record<string, keyof Types | `${keyof Types}?`>>
 
 type Shaped<Of extends Shape> = {
@@ -27,8 +27,9 @@ type Shaped<Of extends Shape> = {
 }
 
 /**
- * A parser for JSON of other nodes and of files: it returns an object that has the shape, and
- * undefined for any other value. Further members stay, since later releases may add some.
+ * Creates a validator for JSON from other nodes or from files. The validator returns the object if
+ * it matches the shape, and undefined otherwise. Unknown properties are kept, for forward
+ * compatibility.
  */
 export function shaped<const Of extends Shape>(
   shape: Of,
@@ -47,7 +48,10 @@ export function isObject(value: unknown): value is Types['object'] {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Undefined for text that is not JSON. The parser's error would quote it, and it may be secret. */
+/**
+ * Parses JSON, returning undefined if it is invalid. The parse error is dropped because it quotes
+ * the input, which may be secret.
+ */
 export function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text)

@@ -2,18 +2,19 @@ const NO_BYTES = new Uint8Array(0)
 const GATHERED_BYTES_MAX = 1_024
 
 /**
- * A piece is a view of a read, and keeps the whole buffer of that read in memory. So it is copied
- * when the buffer is larger than VIEW_WASTE_FACTOR times the piece plus VIEW_WASTE_BYTES.
+ * A chunk is a view into a read buffer and retains all of it. It is therefore copied if the buffer
+ * exceeds VIEW_WASTE_FACTOR times the chunk's size plus VIEW_WASTE_BYTES.
  */
 const VIEW_WASTE_FACTOR = 4
 const VIEW_WASTE_BYTES = 256
 
 /**
- * Joins the small pieces of a byte stream, so that memory and work stay in proportion to its bytes.
- * A window counts only bytes, but each piece is an object too, and keeps its whole read alive.
+ * Coalesces the small chunks of a byte stream, so that memory and CPU use stay proportional to its
+ * size. Flow control counts only bytes, but each chunk also costs an object and retains its read
+ * buffer.
  *
- *     add ─▶ one of the first small pieces, or a large one ─▶ returned: `flush` first, then it
- *         └▶ a further small piece ─▶ gathered ─▶ `flush`, at the latest when `isFull`
+ *     add ─▶ a large chunk, or one of the first small ones ─▶ returned; deliver `flush` first
+ *         └▶ a later small chunk ─▶ buffered ─▶ `flush`, at the latest when `isFull`
  */
 export class SmallPieces {
   private readonly smallBytes: number
@@ -22,13 +23,13 @@ export class SmallPieces {
   private gathered = NO_BYTES
   private length = 0
 
-  /** Pieces below `smallBytes` are small. The first `singlesMax` of them pass one by one. */
+  /** Chunks below `smallBytes` are small. The first `passThroughMax` of them are not coalesced. */
   constructor(smallBytes: number, singlesMax: number) {
     this.smallBytes = smallBytes
     this.singlesMax = singlesMax
   }
 
-  /** The bytes that wait for `flush`. */
+  /** The bytes waiting for `flush`. */
   get gatheredBytes(): number {
     return this.length
   }
@@ -38,8 +39,8 @@ export class SmallPieces {
   }
 
   /**
-   * Keeps the piece for `flush`, or returns it in the form in which the reader gets it. A reader
-   * that is not behind keeps nothing, and gets each piece as it is.
+   * Either buffers the chunk for `flush`, or returns it (possibly copied) for delivery. A reader
+   * that is keeping up retains nothing, so it gets every chunk unchanged.
    */
   add(piece: Uint8Array, isReaderBehind: boolean): Uint8Array | undefined {
     if (!isReaderBehind) {
@@ -57,7 +58,7 @@ export class SmallPieces {
     return undefined
   }
 
-  /** Removes the gathered bytes. */
+  /** Removes and returns the buffered bytes. */
   flush(): Uint8Array {
     if (this.length === 0) return NO_BYTES
     const bytes = this.gathered.slice(0, this.length)

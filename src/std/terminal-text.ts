@@ -1,9 +1,9 @@
-/** Controls other than tab and line feed, separators of lines, and overrides of direction. */
+/** Control characters except tab and LF, Unicode line separators, and bidi overrides. */
 const CONTROLS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
 
 /**
- * Text that cannot steer a terminal. The escapes are those of JSON and of YAML's double quotes,
- * so such a document keeps its value.
+ * Escapes control characters to prevent terminal injection. The escapes are valid in JSON and in
+ * double-quoted YAML, so such documents keep their meaning.
  */
 export function escapeControls(text: string): string {
   return text.replace(CONTROLS, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)

@@ -1,2 +1,2 @@
-/** The version of this Piko, as in package.json, which bundles of the SDK do not have. */
+/** Piko's version. It duplicates package.json, which is not available in SDK bundles. */
 export const VERSION = '0.4.0'

@@ -1,12 +1,12 @@
 const WINDOW_MS = 1_000
 
-/** Counts events in windows of a second. Each window begins with its first event. */
+/** Counts events in fixed one-second windows. Each window starts with its first event. */
 export class WindowCounter {
-  /** When the count begins anew. */
+  /** When the current window ends and the count resets. */
   endsMs = Number.NEGATIVE_INFINITY
   private count = 0
 
-  /** Counts events, and returns how many their window has so far. */
+  /** Records events and returns the total in the current window. */
   add(nowMs: number, events = 1): number {
     if (nowMs >= this.endsMs) {
       this.endsMs = nowMs + WINDOW_MS

@@ -1,8 +1,8 @@
-/** A window lasts for this many round trips at the speed of its reader. */
+/** The target window size, as a multiple of the bandwidth-delay product at the reader's speed. */
 const WINDOW_ROUND_TRIPS = 4
 const GROWTH_FACTOR_MAX = 4
 
-/** A receive window, and the speed of its reader over the last window's worth of bytes. */
+/** A receive window, and its reader's throughput over the last window's worth of bytes. */
 export interface TimedWindow {
   readonly sizeBytes: number
   readonly bytesMin: number
@@ -11,7 +11,10 @@ export interface TimedWindow {
   readonly rttMs: number
 }
 
-/** The bytes by which a window should grow, or shrink if negative. It shrinks late and slowly. */
+/**
+ * Auto-tunes a receive window: returns how many bytes to grow it by, or a negative number to shrink
+ * it. Shrinking starts late and is gradual.
+ */
 export function windowGrowth(window: TimedWindow): number {
   const { sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs } = window
   const wantedBytes = Math.floor(bytesPerMs * rttMs * WINDOW_ROUND_TRIPS)

@@ -9,7 +9,7 @@ import type { MessageTransport } from './message-transport.ts'
 import { acceptValue, isKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
 import { MESSAGE_BYTES_MAX, WebSocketTransport } from './transport.ts'
 
-/** Additional fields in the response to a handshake. */
+/** Additional headers for the handshake response. */
 export type HandshakeFields = Readonly<Record<string, string>>
 
 /** The connection of an upgrade request. */
@@ -18,36 +18,36 @@ export interface UpgradedSocket {
   /** Bytes that arrived after the request. */
   readonly head: Buffer
   readonly fields?: HandshakeFields
-  /** Limits the messages of the client. */
+  /** The maximum size of a client message. */
   readonly messageBytesMax?: number
-  /** The client's share of the event loop; by default that of a tunnel. */
+  /** The client's event-loop quota. Defaults to the quota for a tunnel. */
   readonly share?: TurnShare
 }
 
-/** The time that a tunnel gets in a turn of the event loop. It works for many clients. */
+/** A tunnel's time per event-loop iteration. It is higher, because a tunnel serves many clients. */
 const TUNNEL_TURN_MS = 5
 
 /** The parts of an upgrade request that the handshake reads. */
 export type HandshakeRequest = Pick<IncomingMessage, 'method' | 'httpVersion' | 'headers'>
 
 /**
- * Completes the handshake (RFC 6455 §4.2) and calls `opened`, which must start the transport. A
- * malformed request gets 400, or 426 if it asks for another version.
+ * Completes the handshake (RFC 6455 §4.2) and calls `onOpen`, which must start the transport. A
+ * malformed request gets a 400, and an unsupported version a 426.
  */
 export function acceptWebSocket(
   request: HandshakeRequest,
   { socket, head, fields = {}, messageBytesMax = MESSAGE_BYTES_MAX, share }: UpgradedSocket,
   opened: (transport: MessageTransport) => void,
 ): void {
-  assert(socket instanceof Socket, 'a WebSocket runs on a socket')
+  assert(socket instanceof Socket, 'a WebSocket requires a net.Socket')
   const key = handshakeKey(request)
   if (typeof key !== 'string') {
-    // The peer may have closed already, and then the response is not needed.
+    // Ignore write errors: the peer may already have closed.
     socket.on('error', () => socket.destroy())
     socket.write(replyBytes({ ...key, fields: { ...key.fields, ...fields } }))
     return closeGently(socket)
   }
-  // The client has closed, and no event would follow.
+  // The client has already closed, so no further event would fire.
   if (!socket.readable || !socket.writable) return void socket.destroy()
   socket.write(
     'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
@@ -63,7 +63,10 @@ function linesOf(fields: HandshakeFields): string {
     .join('')
 }
 
-/** The key of a valid opening handshake. Offers of extensions and subprotocols are ignored. */
+/**
+ * Validates an opening handshake and returns its key, or an error response. Offered extensions and
+ * subprotocols are ignored.
+ */
 function handshakeKey(request: HandshakeRequest): string | LocalReply {
   const { headers, method, httpVersion } = request
   const key = headers['sec-websocket-key']
@@ -76,7 +79,9 @@ function handshakeKey(request: HandshakeRequest): string | LocalReply {
   return isKey(key) ? key : refusal(400, 'sec-websocket-key is missing or malformed')
 }
 
-/** The refusal that `acceptWebSocket` would send, for callers that must know it earlier. */
+/**
+ * Returns the error response that `acceptWebSocket` would send, for callers that need it up front.
+ */
 export function handshakeRefusal(request: HandshakeRequest): LocalReply | undefined {
   const key = handshakeKey(request)
   return typeof key === 'string' ? undefined : key

@@ -94,7 +94,8 @@ function inOrder(sequence: readonly RawFrame[]): RawFrame[] {
 const chunkSizes = fc.infiniteStream(fc.oneof(fc.integer({ min: 1, max: 15 }), fc.constant(400)))
 
 test.each(['server', 'client'] as const)(
-  'WebSocketDecoder: a %s decodes any frames in any chunks like a naive decoder',
+  'WebSocketDecoder: as a %s, agrees with a naive decoder on arbitrary frames, however they ' +
+    'are split',
   (role) => {
     const sequences = fc.oneof(frames, frames.map(inOrder), frames.map(inOrder))
     fc.assert(
@@ -112,7 +113,7 @@ test.each(['server', 'client'] as const)(
   },
 )
 
-test('WebSocketDecoder: decides on random bytes like a naive decoder', () => {
+test('WebSocketDecoder: agrees with a naive decoder on random bytes', () => {
   fc.assert(
     fc.property(bytesUpTo(60), chunkSizes, (bytes, sizes) => {
       const decoded = decode(bytes, 'client', () => sizes.next().value)

@@ -14,22 +14,22 @@ import {
 import type { WebSocketRole } from './frame.ts'
 import { applyMask } from './mask.ts'
 
-/** Receives the parts of frames. Called synchronously from `push`. */
+/** Receives decoded frames. Called synchronously from `push`. */
 export interface WebSocketHandler {
-  /** The next bytes of binary messages, unmasked: never empty, and a view of the pushed bytes. */
+  /** Unmasked data of a binary message. Never empty, and always a view into the pushed bytes. */
   payload(bytes: Uint8Array): void
-  /** A binary message without any bytes. */
+  /** An empty binary message. */
   emptyMessage(): void
   /**
-   * An empty data frame of a message with several frames. `isLast`: it ends a message that has
-   * bytes.
+   * An empty data frame within a fragmented message. `isLast` is true if it ends a non-empty
+   * message.
    */
   emptyFragment(isLast: boolean): void
   /** A ping. The receiver may keep the payload. */
   ping(payload: Uint8Array): void
-  /** A pong. It is unsolicited, because this side sends no pings (RFC 6455 §5.5.3). */
+  /** A pong, which may be unsolicited (RFC 6455 §5.5.3). */
   pong(): void
-  /** The peer's Close; CloseCode.noStatus if it has no code. This is the last call. */
+  /** The peer sent Close, with CloseCode.noStatus if it had no code. This is the last call. */
   closed(closeCode: number, reason: string): void
   /** The peer violated the protocol. This is the last call. */
   violated(error: WebSocketError): void
@@ -46,9 +46,8 @@ type State =
   | 'over'
 
 /**
- * Decodes the WebSocket frames of a peer and checks them (RFC 6455). Messages are not assembled,
- * because their boundaries have no meaning here: bytes are unmasked in place and passed on as they
- * arrive.
+ * A streaming decoder and validator for WebSocket frames (RFC 6455). Messages are not reassembled,
+ * because their boundaries do not matter here: data is unmasked in place and emitted as it arrives.
  *
  *                 ┌───────────▶ length-16 ────────────┐
  *                 │126                                ▼
@@ -57,8 +56,8 @@ type State =
  *     │           └─▶ length-high ─▶ length-low ──────┘                           │
  *     └───────────────────────────────────────────────────────────────────────────┘
  *
- * After a Close, a violation or `stop`, the state is `over` and nothing is decoded. Frames of a
- * server have no mask, which equals a mask of zeros.
+ * After a Close, a violation or `stop`, the state is `over` and nothing more is decoded. Server
+ * frames are unmasked, which is treated as a mask of zero.
  */
 export class WebSocketDecoder {
   private readonly sink: WebSocketHandler
@@ -67,7 +66,7 @@ export class WebSocketDecoder {
   private state: State = 'lead'
   private chunk: Uint8Array = NOTHING
   private offset = 0
-  /** The number that is being read, and how many of its bytes have arrived. */
+  /** The integer being read, and how many of its bytes have arrived. */
   private value = 0
   private valueBytes = 0
 
@@ -77,27 +76,27 @@ export class WebSocketDecoder {
   private mask = 0
   private control: Uint8Array = NOTHING
 
-  /** Whether a message is incomplete after its last frame, and its bytes so far. */
+  /** Whether a fragmented message is in progress, and its size so far. */
   private inMessage = false
   private messageBytes = 0
 
   /** `messageBytesMax` must be below 4 GiB. */
   constructor(role: WebSocketRole, messageBytesMax: number, sink: WebSocketHandler) {
-    assert(messageBytesMax < 0x1_00_00_00_00, 'a message has less than 4 GiB')
+    assert(messageBytesMax < 0x1_00_00_00_00, 'messageBytesMax must be below 4 GiB')
     this.peerMasks = role === 'server'
     this.messageBytesMax = messageBytesMax
     this.sink = sink
   }
 
   /**
-   * Decodes the peer's next bytes, split anywhere. They are changed in place and belong to the
-   * handler afterwards.
+   * Decodes the next bytes, which may be split anywhere. They are modified in place, and ownership
+   * passes to the handler.
    */
   push(bytes: Uint8Array): void {
     this.chunk = bytes
     this.offset = 0
     while (this.step());
-    // Releases the chunk, so that an idle connection does not keep it alive.
+    // Release the chunk, so that an idle connection does not retain it.
     this.chunk = NOTHING
   }
 
@@ -130,7 +129,7 @@ export class WebSocketDecoder {
     }
   }
 
-  /** Reads a big-endian number into `value`. Returns false if the chunk ends before. */
+  /** Reads a big-endian integer into `value`. Returns false if more bytes are needed. */
   private takeNumber(byteCount: number): boolean {
     if (this.valueBytes === 0) this.value = 0
     while (this.valueBytes < byteCount) {
@@ -161,7 +160,7 @@ export class WebSocketDecoder {
     return true
   }
 
-  /** The rule that the first two bytes of a frame violate (RFC 6455 §5.2 to §5.5). */
+  /** Validates the first two bytes of a frame (RFC 6455 §5.2 to §5.5). */
   private brokenRule(first: number, second: number): WebSocketError | undefined {
     if ((first & RESERVED_BITS) !== 0) return violation('protocol', 'a reserved bit is set')
     if (((second & MASK_BIT) !== 0) !== this.peerMasks) {
@@ -172,7 +171,7 @@ export class WebSocketDecoder {
       case Opcode.continuation:
         return this.inMessage
           ? undefined
-          : violation('protocol', 'a continuation without a message')
+          : violation('protocol', 'continuation frame without a preceding message')
       case Opcode.binary:
         return this.inMessage
           ? violation('protocol', 'a new message before the end of the last one')
@@ -258,7 +257,7 @@ export class WebSocketDecoder {
     return true
   }
 
-  /** Control frames are assembled, because they are short and must be complete. */
+  /** Control frames are buffered, because they are short and must be handled whole. */
   private takeControl(): boolean {
     const { chunk, offset, control } = this
     const end = Math.min(chunk.length, offset + this.payloadLeft)

@@ -7,15 +7,15 @@ import { assert } from '../std/assert.ts'
 import { acceptValue, makeKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
 import { WebSocketTransport } from './transport.ts'
 
-/** The target of a dial. In its URL, http: and https: mean ws: and wss:. */
+/** Options for dialling a WebSocket. In the URL, http: and https: are treated as ws: and wss:. */
 export interface DialOptions extends RouteTarget {
   readonly headers: Readonly<Record<string, string>>
-  /** The timeout of the whole handshake. */
+  /** The timeout for the whole handshake. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
-  /** Called with the fields of the server's 101, before the dial resolves. */
+  /** Called with the headers of the server's 101, before the dial resolves. */
   readonly answered?: ((fields: IncomingHttpHeaders) => void) | undefined
-  /** Called with the fields of any other response, before the dial rejects. */
+  /** Called with the headers of any other response, before the dial rejects. */
   readonly refused?: ((fields: IncomingHttpHeaders) => void) | undefined
 }
 
@@ -23,7 +23,7 @@ export interface DialOptions extends RouteTarget {
 interface DialAttempt {
   /** Rejects with a DialError. */
   readonly opened: Promise<WebSocketTransport>
-  /** Ends the attempt with this error, unless it has ended. */
+  /** Fails the attempt with this error, unless it has already settled. */
   fail(error: DialError): void
 }
 
@@ -45,7 +45,7 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
   }
 }
 
-/** `failed` cancels the connection of an attempt that has failed. */
+/** Starts a dial. `failed` is aborted when the attempt fails, to cancel its connection. */
 function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
   const key = makeKey()
@@ -69,11 +69,11 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   opened.then(settle, settle)
 
   const noWebSocket = (error: string): void =>
-    fail(new DialError('network', `${url.origin} speaks no websocket: ${error}`))
+    fail(new DialError('network', `WebSocket handshake with ${url.origin} failed: ${error}`))
 
   request.once('upgrade', (response, socket, head) => {
     const error = handshakeError(response, key)
-    assert(socket instanceof Socket, 'node:http upgrades sockets')
+    assert(socket instanceof Socket, 'node:http must provide a net.Socket')
     if (error !== undefined) {
       socket.destroy()
       return noWebSocket(error)
@@ -82,8 +82,8 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
     return resolve(new WebSocketTransport(socket, head, 'client'))
   })
   request.once('response', (response) => {
-    // Any other status is the server's final response. A 101 without upgrade fields is invalid.
-    if (response.statusCode === 101) return noWebSocket('a 101 that does not upgrade')
+    // Any other status is a final response. A 101 only gets here if it lacks the upgrade headers.
+    if (response.statusCode === 101) return noWebSocket('the 101 response has no upgrade headers')
     target.refused?.(response.headers)
     void refusal(response).then(fail)
   })
@@ -92,17 +92,15 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   return { opened, fail }
 }
 
-/**
- * Why a server's 101 is invalid (RFC 6455 §4.1). This client offers no extensions or subprotocols.
- */
+/** Validates the server's 101 (RFC 6455 §4.1). This client offers no extensions or subprotocols. */
 function handshakeError({ headers, statusCode }: IncomingMessage, key: string): string | undefined {
   if (statusCode !== 101) return `status ${statusCode} with an upgrade`
-  if (!upgradesToWebSocket(headers)) return 'the upgrade is to something else'
+  if (!upgradesToWebSocket(headers)) return 'the upgrade is to another protocol'
   if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'sec-websocket-accept is wrong'
   if (headers['sec-websocket-extensions'] !== undefined)
-    return 'it selects an extension that was not offered'
+    return 'the server selected an extension that was not offered'
   if (headers['sec-websocket-protocol'] !== undefined)
-    return 'it selects a subprotocol that was not offered'
+    return 'the server selected a subprotocol that was not offered'
   return undefined
 }
 

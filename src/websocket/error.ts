@@ -14,7 +14,7 @@ export const CloseCode = {
   messageTooBig: 1009,
 } as const
 
-/** The violations of a peer, with the close code that it gets. */
+/** The kinds of protocol violation, and the close code sent to the peer for each. */
 const VIOLATIONS = {
   protocol: CloseCode.protocolError,
   'unsupported-data': CloseCode.unsupportedData,
@@ -25,15 +25,18 @@ const VIOLATIONS = {
 export type WebSocketViolation = keyof typeof VIOLATIONS
 
 /**
- * `peer-closed`: the peer sent a Close with an error code. `no-close`: the connection ended without
- * a Close. `flood`: the peer sent too many frames without content.
+ * Why a WebSocket failed, besides protocol violations:
+ *
+ * - `peer-closed`: the peer sent Close with an error code
+ * - `no-close`: the connection ended without a Close frame
+ * - `flood`: the peer sent too many empty or control frames
  */
 export type WebSocketErrorCode = WebSocketViolation | 'peer-closed' | 'no-close' | 'flood'
 
-/** The abnormal end of a WebSocket. */
+/** A WebSocket closed abnormally. */
 export class WebSocketError extends CodedError<WebSocketErrorCode> {
   override readonly name = 'WebSocketError'
-  /** For a violation, the code that the peer gets; else the code that it sent. */
+  /** For a violation, the code sent to the peer; otherwise the code received from it. */
   readonly closeCode: number
 
   constructor(code: WebSocketErrorCode, message: string, closeCode: number) {
@@ -46,12 +49,12 @@ export function violation(code: WebSocketViolation, rule: string): WebSocketErro
   return new WebSocketError(code, `the peer violated the protocol: ${rule}`, VIOLATIONS[code])
 }
 
-/** The peer sent more frames without content than are accepted in a second. */
+/** Builds the error for a peer that exceeded the per-second limit on empty or control frames. */
 export function floodError(frames: string): WebSocketError {
   return new WebSocketError('flood', `too many ${frames} within a second`, CloseCode.abnormal)
 }
 
-/** The error for the end of a WebSocket; undefined if the peer closed in order. */
+/** Converts a close code to an error. Returns undefined for a clean close. */
 export function closeError(closeCode: number, reason: string): WebSocketError | undefined {
   switch (closeCode) {
     case CloseCode.normal:

@@ -10,14 +10,14 @@ const mask = fc.option(fc.integer({ min: 0, max: 0xff_ff_ff_ff }), { nil: undefi
 const edges = [0, 1, 125, 126, 127, 65_535, 65_536, 262_156].map((n) => fc.constant(n))
 const length = fc.oneof(fc.nat(300), ...edges)
 
-/** A piece with the headroom that senders leave. */
+/** Builds a chunk with the headroom that senders reserve. */
 function withHeadroom(bytes: Uint8Array): Uint8Array {
   const room = Buffer.alloc(HEADROOM_BYTES + bytes.length)
   room.set(bytes, HEADROOM_BYTES)
   return room.subarray(HEADROOM_BYTES)
 }
 
-test('frameMessage: writes pieces as one frame in its shortest form', () => {
+test('frameMessage: encodes chunks as one frame with the shortest length encoding', () => {
   fc.assert(
     fc.property(length, fc.nat(200), mask, (firstBytes, secondBytes, key) => {
       const [first, second] = [pattern(firstBytes), pattern(secondBytes)]
@@ -33,7 +33,7 @@ test('frameMessage: writes pieces as one frame in its shortest form', () => {
   )
 })
 
-test('frameMessage: without a mask, references the pieces and does not change them', () => {
+test('frameMessage: without a mask, neither copies nor modifies the chunks', () => {
   const pieces = [withHeadroom(pattern(10)), pattern(70_000)]
   const framed = frameMessage(pieces, 70_010, undefined)
   expect(framed[0]?.buffer).toBe(pieces[0]?.buffer)
@@ -41,7 +41,7 @@ test('frameMessage: without a mask, references the pieces and does not change th
   expect(pieces[1]).toEqual(pattern(70_000))
 })
 
-test('frameMessage: asserts on a message without headroom', () => {
+test('frameMessage: throws on a message without headroom', () => {
   expect(() => frameMessage([new Uint8Array(3)], 3, undefined)).toThrow('headroom')
 })
 
@@ -56,7 +56,7 @@ test('controlFrame: writes one frame of at most 125 bytes', () => {
   expect(() => controlFrame(OP.ping, pattern(126), undefined)).toThrow('short')
 })
 
-test('closePayload: is the code or empty', () => {
+test('encodeClosePayload: encodes the close code, or nothing if there is none', () => {
   expect([...closePayload(1002)]).toEqual([3, 234])
   expect([...closePayload(CloseCode.noStatus)]).toEqual([])
 })

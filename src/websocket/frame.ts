@@ -14,7 +14,7 @@ import { applyMask } from './mask.ts'
  */
 export const Opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const
 
-/** The role of this end. A client masks its frames, a server must not (RFC 6455 §5.1). */
+/** The local role. A client masks its frames, and a server must not (RFC 6455 §5.1). */
 export type WebSocketRole = 'client' | 'server'
 
 export const FINAL_BIT = 0x80
@@ -23,15 +23,15 @@ export const MASK_BIT = 0x80
 /** Set in the opcodes of control frames. */
 export const CONTROL_BIT = 0x08
 
-/** Values of the length field that announce a longer field after it. */
+/** Length values that indicate an extended 16-bit or 64-bit length. */
 export const LENGTH_16 = 126
 export const LENGTH_64 = 127
 
 export const CONTROL_PAYLOAD_BYTES_MAX = 125
 
 /**
- * Frames `pieces`, which have `byteLength` bytes, as one unfragmented message. The header is
- * written into the headroom of the first piece. With a mask, all pieces are masked in place.
+ * Frames `chunks`, totalling `byteLength` bytes, as one unfragmented message. The header is written
+ * into the headroom before the first chunk. With a mask, all chunks are masked in place.
  */
 export function frameMessage(
   pieces: readonly Uint8Array[],
@@ -39,25 +39,23 @@ export function frameMessage(
   mask: number | undefined,
 ): readonly Uint8Array[] {
   const first = pieces[0]
-  assert(first !== undefined && first.byteOffset >= HEADROOM_BYTES, 'a message comes with headroom')
+  assert(first !== undefined && first.byteOffset >= HEADROOM_BYTES, 'the first chunk must have headroom for the frame header')
   if (mask !== undefined) maskAll(pieces, mask)
   const headerBytes = headerLength(byteLength, mask)
   const start = first.byteOffset - headerBytes
-  // A Buffer, because a socket would convert it to one.
+  // Use a Buffer, since the socket would otherwise convert it to one.
   const framed = Buffer.from(first.buffer, start, headerBytes + first.length)
   writeHeader(framed, Opcode.binary, byteLength, mask)
   return pieces.length === 1 ? [framed] : [framed, ...pieces.slice(1)]
 }
 
-/**
- * A complete control frame. Its payload has at most CONTROL_PAYLOAD_BYTES_MAX bytes and is copied.
- */
+/** Encodes a control frame. The payload is copied and must not exceed CONTROL_PAYLOAD_BYTES_MAX. */
 export function controlFrame(
   opcode: number,
   payload: Uint8Array,
   mask: number | undefined,
 ): Uint8Array {
-  assert(payload.length <= CONTROL_PAYLOAD_BYTES_MAX, 'control frames are short')
+  assert(payload.length <= CONTROL_PAYLOAD_BYTES_MAX, 'the control frame payload is too long')
   const headerBytes = headerLength(payload.length, mask)
   const frame = new Uint8Array(headerBytes + payload.length)
   writeHeader(frame, opcode, payload.length, mask)

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 
-/** The only version (RFC 6455 §4.1). */
+/** The only WebSocket protocol version (RFC 6455 §4.1). */
 export const WEBSOCKET_VERSION = '13'
 
 /** Hashed with the key, to prove that the server read it (RFC 6455 §1.3). */
@@ -10,7 +10,7 @@ const GUID = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 /** Sixteen bytes in base64. */
 const KEY = /^[+/0-9A-Za-z]{22}==$/
 
-/** A client's `Sec-WebSocket-Key`: not secret, but new for every handshake. */
+/** Generates a `Sec-WebSocket-Key`. It is not secret, but must be new for every handshake. */
 export function makeKey(): string {
   return randomBytes(16).toString('base64')
 }
@@ -19,12 +19,12 @@ export function isKey(text: string | undefined): text is string {
   return text !== undefined && KEY.test(text)
 }
 
-/** The server's `Sec-WebSocket-Accept` for a key. */
+/** Computes the `Sec-WebSocket-Accept` value for a key. */
 export function acceptValue(key: string): string {
   return createHash('sha1').update(`${key}${GUID}`).digest('base64')
 }
 
-/** Whether the fields ask for or confirm an upgrade to a WebSocket (RFC 6455 §4.2.1). */
+/** Whether the headers request or confirm a WebSocket upgrade (RFC 6455 §4.2.1). */
 export function upgradesToWebSocket(headers: IncomingHttpHeaders): boolean {
   return hasToken(headers.upgrade, 'websocket') && hasToken(headers.connection, 'upgrade')
 }

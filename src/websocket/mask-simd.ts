@@ -1,7 +1,7 @@
 /** Masks bytes in place. The mask is as in `applyMask`. */
 export type MaskBytes = (bytes: Uint8Array, mask: number) => void
 
-/** Bytes that one call of the program masks: one page of its memory. */
+/** The bytes masked per call into WebAssembly: one memory page. */
 const BLOCK_BYTES = 65_536
 
 /**
@@ -24,7 +24,7 @@ const PROGRAM = Uint8Array.from(
     [0x03, 0x02, 0x01, 0x00],
     [0x05, 0x03, 0x01, 0x00, 0x01],
     [0x07, 0x09, 0x02, 0x01, 0x6d, 0x02, 0x00, 0x01, 0x66, 0x00, 0x00],
-    // Code: its length, one function with its length, one local.
+    // Code section: its length, one function and its length, one local.
     [0x0a, 0x5c, 0x01, 0x5a, 0x01, 0x01, 0x7b],
     [0x20, 0x02, 0xfd, 0x11, 0x21, 0x03, 0x03, 0x40],
     storeAt(0),
@@ -47,9 +47,9 @@ interface Program {
 }
 
 /**
- * Masks with SIMD instructions, which JavaScript has only in WebAssembly. The bytes are copied into
- * its memory and back, and that together takes half the time of a loop over words. Undefined where
- * the runtime has no WebAssembly, such as Node with `--jitless`.
+ * Creates a masking function that uses WebAssembly SIMD. Even with copying to and from WebAssembly
+ * memory, it takes half the time of a 32-bit loop. Returns undefined if the runtime lacks
+ * WebAssembly, such as Node with `--jitless`.
  */
 export function createSimdMask(): MaskBytes | undefined {
   const program = instantiate()
@@ -66,7 +66,7 @@ export function createSimdMask(): MaskBytes | undefined {
   }
 }
 
-/** The part of WebAssembly that is used here, which the types of Node leave out. */
+/** The subset of the WebAssembly API used here, which Node's type definitions omit. */
 interface Runtime {
   readonly Module: new (program: Uint8Array) => object
   readonly Instance: new (module: object) => { readonly exports: unknown }
@@ -78,12 +78,12 @@ function instantiate(): Program | undefined {
   try {
     return new runtime.Instance(new runtime.Module(PROGRAM)).exports as Program
   } catch {
-    // A processor or a runtime without SIMD.
+    // The CPU or runtime does not support SIMD.
     return undefined
   }
 }
 
-/** WebAssembly's memory is little-endian on every machine. */
+/** Byte-swaps the mask, because WebAssembly memory is always little-endian. */
 function firstByteLowest(mask: number): number {
   return (mask << 24) | ((mask & 0xff_00) << 8) | ((mask >>> 8) & 0xff_00) | (mask >>> 24)
 }

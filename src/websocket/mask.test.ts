@@ -26,11 +26,11 @@ test('applyMask: equals a naive implementation at every alignment and length', (
   )
 })
 
-test('createSimdMask: this runtime can run the program', () => {
+test('createSimdMask: the WebAssembly module runs on this runtime', () => {
   expect(createSimdMask()).toBeDefined()
 })
 
-test('applyMask: long payloads equal a naive implementation, too', () => {
+test('applyMask: matches a naive implementation on long payloads', () => {
   for (const length of [1_023, 1_024, 1_025, 65_535, 65_536, 65_537, 150_001]) {
     const room = new Uint8Array(length + 16).map((_, i) => i * 7)
     const before = room.slice()
@@ -44,7 +44,7 @@ test('applyMask: long payloads equal a naive implementation, too', () => {
   }
 })
 
-test('applyMask: masking in pieces equals masking the whole payload', () => {
+test('applyMask: masking in chunks equals masking the whole payload', () => {
   const sizes = fc.array(fc.nat(90), { maxLength: 8 })
   fc.assert(
     fc.property(key, sizes, (mask, lengths) => {

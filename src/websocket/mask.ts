@@ -2,10 +2,12 @@ import { getRandomValues } from 'node:crypto'
 import { endianness } from 'node:os'
 import { createSimdMask } from './mask-simd.ts'
 
-/** Shorter arrays are masked byte by byte: creating the view of words costs more than it saves. */
+/**
+ * Shorter arrays are masked byte by byte, since creating a 32-bit view costs more than it saves.
+ */
 const WORDS_FROM_BYTES = 32
 
-/** Up to this length, the copies to WebAssembly and back cost more than its instructions save. */
+/** Below this length, copying to and from WebAssembly memory costs more than SIMD saves. */
 const SIMD_FROM_BYTES = 1_024
 
 const maskSimd = createSimdMask()
@@ -13,9 +15,9 @@ const maskSimd = createSimdMask()
 const IS_LITTLE_ENDIAN = endianness() === 'LE'
 
 /**
- * Masks or unmasks `bytes` in place (RFC 6455 §5.3). Returns the mask for the following bytes, so
- * that a payload may arrive in pieces. `mask` is the key as a big-endian number; its highest byte
- * is for the first byte:
+ * Masks or unmasks `bytes` in place (RFC 6455 §5.3). Returns the rotated mask for the following
+ * bytes, so that a payload can be processed in chunks. `mask` is the masking key as a big-endian
+ * integer, so its most significant byte applies to the first byte:
  *
  *     bytes     b0 │ b1 b2 b3 b4 │ b5 b6 b7 b8 │ b9 b10
  *     mask      m0 │ m1 m2 m3 m0 │ m1 m2 m3 m0 │ m1 m2      → m3 m0 m1 m2
@@ -47,7 +49,7 @@ function maskBytes(target: Uint8Array, start: number, end: number, mask: number)
   }
 }
 
-/** Eight words per iteration, which is twice as fast as one. */
+/** Unrolled to eight words per iteration, which doubles the speed. */
 function maskWords(target: Int32Array, mask: number): void {
   const words = target
   const word = IS_LITTLE_ENDIAN ? swapBytes(mask) : mask
@@ -66,7 +68,7 @@ function maskWords(target: Int32Array, mask: number): void {
   for (; i < words.length; i++) words[i] = (words[i] as number) ^ word
 }
 
-/** The mask for the bytes after the next `byteCount`. */
+/** Rotates the mask to account for `byteCount` processed bytes. */
 function rotate(mask: number, byteCount: number): number {
   const bits = (byteCount & 3) * 8
   return bits === 0 ? mask : ((mask << bits) | (mask >>> (32 - bits))) >>> 0
@@ -79,8 +81,8 @@ function swapBytes(word: number): number {
 const KEYS_AT_ONCE = 64
 
 /**
- * Unpredictable masks (RFC 6455 §10.3). They are generated in batches, because one call costs 1 µs
- * or more.
+ * Generates unpredictable masking keys (RFC 6455 §10.3) in batches, because each call to the RNG
+ * costs 1 µs or more.
  */
 export class MaskKeys {
   private readonly keys = new Uint32Array(KEYS_AT_ONCE)

@@ -1,13 +1,16 @@
-/** Proxies end idle connections: NGINX and AWS's load balancer after 60 s, others after 30 s. */
+/** Proxies close idle connections: nginx and AWS load balancers after 60 s, others after 30 s. */
 const SILENCE_MS = 20_000
 
 /**
- * Pings and pongs pile up before a side that does not read, which would take them for a flood when
- * it does again. So many keep a connection open for more than two hours.
+ * Pings pile up at a peer that is not reading, and would look like a flood once it resumes. This
+ * many are enough to keep a connection open for more than two hours.
  */
 const UNANSWERED_MAX = 400
 
-/** Pings whenever a WebSocket has sent nothing for a while. A missing pong ends nothing. */
+/**
+ * Sends a keep-alive ping whenever a WebSocket has sent nothing for a while. A missing pong is not
+ * an error.
+ */
 export class SilencePings {
   private readonly ping: () => void
   private timer: NodeJS.Timeout

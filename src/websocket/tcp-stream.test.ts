@@ -74,7 +74,7 @@ test('WebSocketStream: closes after both directions ended separately', () => {
   expect(stream.isClosed).toBe(true)
 })
 
-test('WebSocketStream: the peer may end first', () => {
+test('WebSocketStream: the peer may half-close first', () => {
   const { stream, heard, peer, sent } = streamOf()
   peer.emptyMessage?.()
   expect([stream.peerEnded, stream.isClosed]).toEqual([true, false])
@@ -98,7 +98,7 @@ test.each([RESET_CODE, CloseCode.normal, CloseCode.goingAway, CloseCode.abnormal
 )
 
 test.each([CloseCode.normal, CloseCode.abnormal])(
-  'WebSocketStream: without half-close, a Close %i is an end',
+  'WebSocketStream: without half-close, a Close %i ends the stream cleanly',
   (code) => {
     const { heard, peer } = streamOf({ halfCloses: false })
     peer.bytes(bytesOf('theirs'))
@@ -137,7 +137,7 @@ test('WebSocketStream: `reset` closes with its own code and calls no handler', (
 })
 
 test.each(['bytes', 'emptyMessage'] as const)(
-  'WebSocketStream: %s after the end is a violation',
+  "WebSocketStream: %s after the peer's FIN is a protocol violation",
   (call) => {
     const { heard, peer, sent } = streamOf()
     peer.emptyMessage?.()
@@ -147,7 +147,7 @@ test.each(['bytes', 'emptyMessage'] as const)(
   },
 )
 
-test('WebSocketStream: pauses the peer while too many bytes are not consumed', () => {
+test('WebSocketStream: pauses reading while too many bytes are unconsumed', () => {
   const { stream, peer, sent } = streamOf()
   const chunk = Buffer.alloc(64 * 1024)
   for (let i = 0; i < 5; i++) peer.bytes(chunk)
@@ -157,7 +157,7 @@ test('WebSocketStream: pauses the peer while too many bytes are not consumed', (
   expect(stream.receivedBytes).toBe(5 * chunk.length)
 })
 
-test('WebSocketStream: a full transport makes the writer wait until it is empty', () => {
+test('WebSocketStream: signals backpressure until a full transport has drained', () => {
   const { transport, stream, heard, peer } = streamOf()
   transport.bufferedBytes = 1024 * 1024
   expect(stream.write(Buffer.alloc(20_000))).toBe(false)
@@ -167,7 +167,7 @@ test('WebSocketStream: a full transport makes the writer wait until it is empty'
   expect(heard).toEqual(['drain'])
 })
 
-test('WebSocketStream: a writer that was asked to wait and writes on still gets its drain', () => {
+test('WebSocketStream: a writer that ignores backpressure still gets its drain event', () => {
   const { transport, stream, heard, peer } = streamOf()
   transport.bufferedBytes = 1024 * 1024
   expect(stream.write(bytesOf('a'))).toBe(false)

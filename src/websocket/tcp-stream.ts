@@ -6,16 +6,16 @@ import type { TransportHandler } from '../mux/transport.ts'
 import { isFlood } from '../mux/transport.ts'
 import { CloseCode, WebSocketError } from './error.ts'
 
-/** The close code that means RST, from the range for private use (RFC 6455 §7.4.2). */
+/** The close code that signals a TCP reset, from the private-use range (RFC 6455 §7.4.2). */
 export const RESET_CODE = 4001
 
-/** The peer is paused while this many bytes were received and not consumed. */
+/** Reading is paused once this many bytes are received but unconsumed. */
 const HELD_BYTES_MAX = 256 * 1024
 
-/** With more unsent bytes, the writer has to wait. */
+/** Above this many unsent bytes, `write` signals backpressure. */
 const BACKLOG_BYTES_MAX = 128 * 1024
 
-/** Payloads from this size on are passed by reference: copying costs more than an iovec. */
+/** Payloads of at least this size are not copied, because an extra iovec is cheaper. */
 const BY_REFERENCE_BYTES = 16 * 1024
 
 /** Larger writes are split. All implementations accept messages of this size. */
@@ -24,25 +24,27 @@ const MESSAGE_BYTES = 256 * 1024
 export interface WebSocketStreamOptions {
   /** Whether both ends support half-close. */
   readonly halfCloses: boolean
-  /** The peer sent too many frames without content. An open stream is then reset. */
+  /** Called if the peer floods us with empty or control frames. An open stream is then reset. */
   readonly flooded?: () => void
 }
 
 /**
- * One TCP connection over a WebSocket, as a stream. Its bytes are binary messages. If both ends
- * support half-close, an empty message is the FIN of its direction:
+ * Adapts a WebSocket that carries one TCP connection to the Stream interface. Data is sent as
+ * binary messages. If both ends support half-close, an empty message acts as a FIN:
  *
  *     open ── end(): empty message ──▶ localEnded ──┐ peer's empty message
  *      └───── peer's empty message ──▶ peerEnded ───┴ end(): empty message ──▶ Close 1000: closed
  *
- * Without half-close, the end of one direction is a Close, which ends both: the handler gets `end`,
+ * Without half-close, ending one direction sends a Close, which ends both: the handler gets `end`,
  * then `reset` with the code `ended`. Any other Close, or a lost connection, is a reset. `reset`
  * sends RESET_CODE.
  */
 export class WebSocketStream implements Stream, TransportHandler {
   readonly id = 0
   client = ''
-  /** Hears the end of the WebSocket. Without a cause, the peer has read all that was sent. */
+  /**
+   * Called when the WebSocket closes. If `cause` is undefined, the peer has read everything sent.
+   */
   whenClosed: ((cause: Error | undefined) => void) | undefined
   private readonly transport: MessageTransport
   private readonly halfCloses: boolean
@@ -58,7 +60,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   /** A `write` returned false, and `drain` has not followed yet. */
   private owesDrain = false
 
-  /** Delivers nothing before the first `attach`. */
+  /** No data is delivered until the first `attach`. */
   constructor(transport: MessageTransport, { halfCloses, flooded }: WebSocketStreamOptions) {
     this.transport = transport
     this.halfCloses = halfCloses
@@ -77,7 +79,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     return this.received
   }
 
-  /** Bytes that were written. */
+  /** The total bytes written. */
   get sentBytes(): number {
     return this.sent
   }
@@ -104,7 +106,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     for (let from = 0; from < bytes.length; from += MESSAGE_BYTES) {
       this.send(bytes.subarray(from, from + MESSAGE_BYTES))
     }
-    // After a `false`, all further writes return false until the transport is empty.
+    // Once backpressure is signalled, it stays on until the transport has drained.
     this.owesDrain ||= this.transport.bufferedBytes > BACKLOG_BYTES_MAX
     return !this.owesDrain
   }
@@ -120,7 +122,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (this.remoteEnded || !this.halfCloses) this.transport.closeAfterDelivery()
   }
 
-  /** With half-close, the peer gets the end of this direction before the reset. */
+  /** With half-close, the peer receives our FIN before the reset. */
   finish(): void {
     this.end()
     this.reset()
@@ -132,7 +134,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     this.transport.close(RESET_CODE)
   }
 
-  /** A WebSocket cannot express the difference. */
+  /** Same as `reset`, because a WebSocket cannot signal the difference. */
   decline(): void {
     this.reset()
   }
@@ -186,8 +188,9 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   /**
-   * With half-close, a WebSocket closes only after both directions ended. The Go Piko sends
-   * no Close: it ends the connection, which means the end of both directions.
+   * Whether the WebSocket's close counts as a clean end of the stream. With half-close it never
+   * does, since both directions end explicitly first. The Go Piko sends no Close frame and just
+   * closes the connection, which ends both directions.
    */
   private isEnd(cause: Error | undefined): boolean {
     if (this.halfCloses) return false

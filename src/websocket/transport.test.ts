@@ -75,8 +75,8 @@ const FLOODS: readonly Flood[] = [
   },
 ]
 
-describe.each(['server', 'client'] as const)('WebSocketTransport of a %s', (role) => {
-  test.each(FLOODS)('accepts $name up to the limit and refuses one more', (flood) => {
+describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role) => {
+  test.each(FLOODS)('accepts $name up to the limit and rejects one more', (flood) => {
     const { kind, frames, first } = flood
     const { socket, receive, ends } = start(role)
     if (first !== undefined) receive([first])
@@ -133,7 +133,7 @@ function admitted(frames: CheapFrames): number {
   return count
 }
 
-test('CheapFrames: accepts frames up to the limit in each second', () => {
+test('FrameRateLimiter: accepts frames up to the limit in each second', () => {
   let nowMs = 5_000
   const frames = new CheapFrames(() => nowMs)
   expect(admitted(frames)).toBe(FLOOD_LIMITS.ping)
@@ -143,7 +143,7 @@ test('CheapFrames: accepts frames up to the limit in each second', () => {
   expect(admitted(frames)).toBe(FLOOD_LIMITS.ping)
 })
 
-test('CheapFrames: a slow series of frames never reaches the limit', () => {
+test('FrameRateLimiter: a slow series of frames never reaches the limit', () => {
   let nowMs = 0
   const frames = new CheapFrames(() => nowMs)
   for (let i = 0; i < 10 * FLOOD_LIMITS.ping; i++) {
@@ -152,14 +152,14 @@ test('CheapFrames: a slow series of frames never reaches the limit', () => {
   }
 })
 
-test('CheapFrames: each kind has its own limit', () => {
+test('FrameRateLimiter: each kind has its own limit', () => {
   const frames = new CheapFrames(() => 0)
   admitted(frames)
   expect(frames.admits('ping')).toBe(false)
   expect(frames.admits('idleShortRead')).toBe(true)
 })
 
-test.each(['server', 'client'] as const)('a silent %s pings, within a limit', (role) => {
+test.each(['server', 'client'] as const)('an idle %s sends keep-alive pings, up to a limit', (role) => {
   vi.useFakeTimers()
   const { socket, transport, receive } = start(role)
   const write = vi.spyOn(socket, 'write')

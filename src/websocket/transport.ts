@@ -15,28 +15,28 @@ import { SilencePings } from './silence-pings.ts'
 /** The maximum size of a message. Go peers send at most 256 KiB + 12 bytes. */
 export const MESSAGE_BYTES_MAX = 1024 * 1024
 
-/** The maximum number of pings that wait for a pong. The oldest are dropped (RFC 6455 §5.5.3). */
+/** The maximum number of queued pongs. Above it, the oldest are dropped (RFC 6455 §5.5.3). */
 const PONGS_MAX = 16
 
-/** The time without progress after which a closing connection is dropped. */
+/** A closing connection is destroyed after this long without progress. */
 export const LINGER_MS = 2_000
 
 /**
- * The same after the last byte of a TCP connection. The peer reads its Close only after all bytes
- * before it, as slowly as its own reader takes them. A socket that is dropped before that would
- * answer the peer's next ping with RST, which destroys the bytes that the system still holds.
+ * The longer timeout for `closeAfterDelivery`. The peer sees the Close only after reading all
+ * earlier data, at its own reader's pace. A socket destroyed before then would answer the peer's
+ * next ping with RST, which discards the data still in kernel buffers.
  */
 export const DELIVERY_MS = 300_000
 
 export interface PeerLimits {
   readonly messageBytesMax?: number
-  /** The peer's share of the event loop. Only a server has other peers to mind. */
+  /** The peer's event-loop quota. Only a server needs one, to be fair to its other peers. */
   readonly share?: TurnShare
 }
 
 /**
- * The transport of a tunnel over a WebSocket. It writes directly to the socket: only headers and
- * masks are added to the frames of the session.
+ * A tunnel transport over a WebSocket. It writes directly to the socket, adding only frame headers
+ * and masking to the session's data.
  *
  *              close(): Close sent              peer's Close or FIN
  *     ┌──────┐ ───────────────────▶ ┌─────────┐ ───────────────────▶ ┌────────┐  socket
@@ -45,11 +45,11 @@ export interface PeerLimits {
  *        │        peer's Close, violation (both answered with a Close), FIN
  *        └── destroy(), RST, a closing peer that lingers, a flood: closed at once
  *
- * Frames without content are counted here, for both roles and in all states, because the session
- * does not see them.
+ * Empty and control frames are rate-limited here, in both roles and all states, because the session
+ * never sees them.
  *
- * In `ending`, FIN is in flight and nothing more is delivered. So the handler is called at its
- * beginning, and later events of the socket are ignored.
+ * In `ending`, our FIN is in flight and nothing more is delivered. The handler is therefore
+ * notified on entering that state, and later socket events are ignored.
  */
 export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   readonly overwrites: boolean
@@ -57,23 +57,23 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly decoder: WebSocketDecoder
   private readonly share: TurnShare | undefined
   private readonly masks: MaskKeys | undefined
-  /** Undefined after it was called with the end. */
+  /** Cleared once the handler has been notified of the close. */
   private handler: TransportHandler | undefined
   private state: 'open' | 'closing' | 'ending' = 'open'
   private failure: Error | undefined
-  /** Whether the socket has bytes that the operating system did not accept at once. */
+  /** Whether the socket has data that the kernel did not accept immediately. */
   private backlogged = false
   private readonly pongs: Uint8Array[] = []
-  /** Created for the first such frame, because most connections have none. */
+  /** Created lazily, because most connections never receive an empty or control frame. */
   private cheapFrames: CheapFrames | undefined
-  /** Only for a TCP connection: a tunnel's session has pings of its own. */
+  /** Only used when carrying a TCP connection. A tunnel session has its own pings. */
   private silence: SilencePings | undefined
   private lingering: NodeJS.Timeout | undefined
   private lingeringBytes = 0
-  /** Whether the Close follows bytes that the peer has yet to read. */
+  /** Whether the Close was queued after data that the peer still has to read. */
   private isDelivering = false
 
-  /** `head` are the bytes after the handshake. The socket delivers nothing before `start`. */
+  /** `head` holds the bytes received after the handshake. Nothing is delivered until `start`. */
   constructor(
     socket: Socket,
     head: Uint8Array,
@@ -96,12 +96,12 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     return this.socket.writableLength
   }
 
-  /** The address of the other end of the connection. */
+  /** The peer's IP address. */
   get peerAddress(): string {
     return peerAddress(this.socket)
   }
 
-  /** Whether the connection keeps the process alive; at first it does. */
+  /** Sets whether the connection keeps the process alive, which it does by default. */
   keepAlive(keepsAlive: boolean): void {
     this.socket[keepsAlive ? 'ref' : 'unref']()
   }
@@ -111,7 +111,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     const { socket, share, onData } = this
     socket.on('data', share === undefined ? onData : inTurns(socket, share, onData))
     this.socket.once('end', this.onEnd)
-    // A socket that closed after the handshake emits no further event.
+    // A socket that has already closed since the handshake emits no more events.
     if (this.socket.closed) process.nextTick(this.onClose)
   }
 
@@ -142,7 +142,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.state = 'closing'
     this.writeClose(closeCode)
     this.linger()
-    // Reads on until the peer's Close.
+    // Keep reading until the peer's Close arrives.
     this.socket.resume()
   }
 
@@ -166,7 +166,9 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     if (this.state === 'open') this.handler?.emptyMessage?.()
   }
 
-  /** Some peers end each message with an empty frame, as often as their clients make them send. */
+  /**
+   * Final fragments are not rate-limited, because some peers end every message with an empty one.
+   */
   emptyFragment(isLast: boolean): void {
     if (!isLast) this.takes('idleShortRead', 'empty frames')
   }
@@ -191,15 +193,15 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.end(error)
   }
 
-  // Events of the socket.
+  // Socket events.
 
   private readonly onData = (chunk: Buffer): void => {
     this.decoder.push(chunk)
-    // With unsent bytes, pongs wait for the next message or until the bytes are sent.
+    // If data is unsent, pongs wait for the next message or until the socket drains.
     if (this.pongs.length > 0 && this.socket.writableLength === 0) this.flushPongs()
   }
 
-  /** FIN. Without a Close before it, the peer or a proxy has failed. */
+  /** Handles a FIN. Without a preceding Close, it means that the peer or a proxy failed. */
   private readonly onEnd = (): void => {
     this.end(this.state === 'open' ? closeError(CloseCode.abnormal, '') : undefined)
   }
@@ -224,7 +226,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   /**
-   * Counts a frame without content. Returns false if it exceeded the limit and ended the
+   * Counts an empty or control frame. Returns false if it exceeded the limit and closed the
    * connection.
    */
   private takes(kind: FloodKind, frames: string): boolean {
@@ -233,12 +235,12 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.state = 'ending'
     this.decoder.stop()
     this.report(floodError(frames))
-    // A Close would wait for a peer that continues to send.
+    // Skip the closing handshake, which would wait for a peer that keeps sending.
     this.socket.destroy()
     return false
   }
 
-  /** Closes the socket, which may take a while. */
+  /** Starts closing the socket and notifies the handler. */
   private end(cause: Error | undefined): void {
     if (this.state === 'ending') return
     this.state = 'ending'
@@ -254,7 +256,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     handler?.transportClosed(cause)
   }
 
-  /** Drops the socket when the peer neither reads nor closes. */
+  /** Destroys the socket if the peer neither reads nor closes. */
   private linger(): void {
     clearTimeout(this.lingering)
     this.lingeringBytes = this.socket.writableLength
@@ -279,7 +281,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.write([controlFrame(Opcode.close, payload, this.masks?.next())])
   }
 
-  /** Passes the pieces to the operating system in one call. */
+  /** Writes the chunks with a single syscall. */
   private write(pieces: readonly Uint8Array[]): void {
     const { socket } = this
     const last = pieces.length - 1
@@ -293,13 +295,13 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 }
 
 /**
- * Counts frames of a WebSocket that cost their sender almost nothing, per second. The clock is read
- * only when a limit is reached, not for every frame.
+ * A per-second rate limit on WebSocket frames that are cheap to send. The clock is read only when a
+ * limit is reached, not for every frame.
  */
 export class CheapFrames {
   private readonly guard = new FloodGuard()
   private readonly now: () => number
-  /** How often a limit was reached; the first time in a window renews the limits. */
+  /** Counts how often a limit was reached. The first time in each window resets the limits. */
   private readonly reached = new WindowCounter()
 
   /** `now` is a monotonic clock in milliseconds. */

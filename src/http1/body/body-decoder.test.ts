@@ -22,7 +22,7 @@ interface Outcome {
   ending: 'complete' | 'truncated'
 }
 
-/** Decodes a text in pieces of these sizes; the last piece is the rest. */
+/** Decodes a string in chunks of the given sizes, with the remainder as the last chunk. */
 function decode(framing: BodyFraming, text: string, sizes: number[] = []): Outcome {
   let body = ''
   let trailers: Fields | undefined
@@ -57,7 +57,7 @@ function decode(framing: BodyFraming, text: string, sizes: number[] = []): Outco
 
 const sizesArb = fc.array(fc.nat({ max: 12 }), { maxLength: 60 })
 
-test('BodyDecoder: a body with a length ends after exactly that many bytes', () => {
+test('BodyDecoder: a Content-Length body ends after exactly that many bytes', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary-ascii' }), sizesArb, (body, sizes) => {
       const framing: BodyFraming = { kind: 'length', bytes: body.length }
@@ -71,7 +71,7 @@ test('BodyDecoder: a body with a length ends after exactly that many bytes', () 
   )
 })
 
-test('BodyDecoder: a body until close takes all bytes and is complete when the source ends', () => {
+test('BodyDecoder: a close-delimited body consumes all bytes and completes on EOF', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary-ascii' }), sizesArb, (body, sizes) => {
       expect(decode({ kind: 'until-close' }, body, sizes)).toEqual({
@@ -89,7 +89,7 @@ const chunkArb = fc.string({ unit: 'binary-ascii', minLength: 1, maxLength: 40 }
 const extensionArb = fc.constantFrom('', '', ';a', ';a=b', ';a="b \\" ;\xff";c')
 const trailersArb = fc.constantFrom([], ['X-Sum', '1'], ['A', '', 'B', 'c d'])
 
-test('BodyDecoder: decodes a chunked body for any chunks and any cuts', () => {
+test('BodyDecoder: decodes a chunked body with arbitrary chunks, however the input is split', () => {
   const chunksArb = fc.array(fc.tuple(chunkArb, extensionArb), { maxLength: 10 })
   fc.assert(
     fc.property(chunksArb, trailersArb, sizesArb, (chunks, trailers, sizes) => {
@@ -132,7 +132,7 @@ function naiveChunked(text: string): { body: string; consumed: number } | 'cut o
   return text.slice(at, at + 2) === '\r\n' ? { body, consumed: at + 2 } : 'refused'
 }
 
-test('BodyDecoder: decides on malformed chunked bodies like a naive decoder', () => {
+test('BodyDecoder: agrees with a naive reference decoder on malformed chunked bodies', () => {
   const pieceArb = fc.constantFrom(
     '0',
     '1',
@@ -205,7 +205,7 @@ test.each([
   ['0\r\nA : b\r\n\r\n', 'bad-field-name'],
   ['0\r\nA: b\r\n c\r\n\r\n', 'folded-line'],
   ['0\r\nA: b\rc\r\n\r\n', 'control-character'],
-])('BodyDecoder: the chunked body %j is truncated or refused: %s', (text, code) => {
+])('BodyDecoder: the chunked body %j is truncated or rejected: %s', (text, code) => {
   const bytewise = Array.from({ length: text.length }, () => 1)
   for (const sizes of [[], bytewise]) {
     expect(decode(CHUNKED, text, sizes)).toMatchObject({
@@ -216,7 +216,7 @@ test.each([
   }
 })
 
-test('BodyDecoder: accepts the largest exact chunk size and refuses the next one', () => {
+test('BodyDecoder: accepts the largest safe integer as a chunk size and rejects the next one', () => {
   const begin = (size: string) => decode(CHUNKED, `${size}\r\nx`)
   expect(begin('1fffffffffffff')).toMatchObject({ code: undefined, body: 'x' })
   expect(begin('20000000000000').code).toBe('bad-chunk')
@@ -224,7 +224,7 @@ test('BodyDecoder: accepts the largest exact chunk size and refuses the next one
   expect(begin('00000000000000001').code).toBe('bad-chunk')
 })
 
-test('BodyDecoder: a chunk line has a limit for any cuts', () => {
+test('BodyDecoder: enforces the chunk line limit however the input is split', () => {
   const line = (bytes: number) => `1;${'a'.repeat(bytes - 2)}\r\nx\r\n0\r\n\r\n`
   fc.assert(
     fc.property(sizesArb, (sizes) => {
@@ -237,7 +237,7 @@ test('BodyDecoder: a chunk line has a limit for any cuts', () => {
   expect(decode(CHUNKED, '0'.repeat(CHUNK_LINE_BYTES_MAX + 2)).code).toBe('chunk-line-too-long')
 })
 
-test('BodyDecoder: all trailer lines with their CRLFs have one limit for any cuts', () => {
+test('BodyDecoder: enforces the total trailer size limit, including CRLFs, however the input is split', () => {
   const trailers = (bytes: number) => `0\r\nA: b\r\nC: ${'d'.repeat(bytes - 11)}\r\n\r\n`
   fc.assert(
     fc.property(sizesArb, (sizes) => {
@@ -250,7 +250,8 @@ test('BodyDecoder: all trailer lines with their CRLFs have one limit for any cut
 })
 
 test.each<BodyFraming>([{ kind: 'none' }, { kind: 'length', bytes: 0 }])(
-  'BodyDecoder: an empty body is done at once, and the first push or finish ends its sink: %j',
+  'BodyDecoder: an empty body is done immediately, and the first push or finish calls ' +
+    'sink.end: %j',
   (framing) => {
     let ends = 0
     const sink = { data: () => expect.unreachable(), end: () => (ends += 1) }
@@ -285,7 +286,7 @@ test.each([
   ['hi', 'a: b\r\n', ['a', 'b']],
   ['hi', '', []],
   ['', 'a: b\r\ncontent-length: 9\r\n', ['a', 'b']],
-])('a body %j with a length may have the trailers %j', (body, lines, trailers) => {
+])('the Content-Length body %j can be followed by the trailers %j', (body, lines, trailers) => {
   const framing = { kind: 'length', bytes: body.length, hasTrailers: true } as const
   const text = `${body}${lines}\r\n`
   const whole = { body, trailers, consumed: text.length, ending: 'complete' }
@@ -294,7 +295,7 @@ test.each([
   expect(decode(framing, text.slice(0, -1))).toMatchObject({ body, ending: 'truncated' })
 })
 
-test('BodyDecoder: joins a long run of small chunks, and keeps their order', () => {
+test('BodyDecoder: coalesces a long run of small chunks, preserving their order', () => {
   const texts = Array.from({ length: 5_000 }, (_, i) => `${i % 10}`.repeat(i === 999 ? 300 : 1))
   const chunks = texts.map((text) => chunkLead(text.length) + text + CHUNK_TAIL).join('')
   const pieces = []
@@ -307,7 +308,7 @@ test('BodyDecoder: joins a long run of small chunks, and keeps their order', () 
   expect(pieces.length).toBeLessThan(200)
 })
 
-test('BodyDecoder: chunks behind a long run mean the same as when they come byte by byte', () => {
+test('BodyDecoder: chunks after a long run decode the same as when pushed byte by byte', () => {
   const run = '1\r\nx\r\n'.repeat(70)
   const whole = fc
     .tuple(fc.string({ minLength: 1, maxLength: 300, size: 'max' }), fc.constantFrom('', '0'))

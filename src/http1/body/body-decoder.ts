@@ -9,31 +9,34 @@ import { parseTrailers } from './trailers.ts'
 import { HttpViolation, type HttpViolationCode } from '../head/violation.ts'
 
 export interface BodyHandler {
-  /** The next bytes of the body: never empty, and mostly a view into the chunk that was pushed. */
+  /** The next bytes of the body. Never empty, and usually a view into the pushed chunk. */
   data(bytes: Uint8Array): void
-  /** The body is complete. Called at most once, and never for a truncated or refused body. */
+  /** The body is complete. Called at most once, and never for a truncated or malformed body. */
   end(trailers: Fields): void
 }
 
 export interface BodyDecoderOptions {
   readonly decodeLatin1: DecodeLatin1
-  /** The limit for all trailer lines together, including their CRLFs. */
+  /** Maximum total size of the trailer lines, including their CRLFs. */
   readonly trailerBytesMax: number
-  /** Whether blanks may follow the size of a chunk, as old services write them. */
+  /** Whether to allow whitespace after a chunk size, which some legacy services send. */
   readonly takesPaddedSizes?: boolean
 }
 
 const NO_TRAILERS: Fields = []
 
-/** So many chunks of one push keep their borders, on which some clients rely. */
+/**
+ * The first 64 chunks in each `push` are delivered individually, because some clients rely on chunk
+ * boundaries. Later small chunks are coalesced.
+ */
 const SINGLE_CHUNKS_MAX = 64
 
 type State = 'empty' | 'bytes' | 'until-close' | ChunkedState | 'done'
 type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
 
 /**
- * Extracts a message body from a byte stream, checks its framing, and passes its bytes on without
- * copying them. Only a long run of small chunks is joined.
+ * Decodes a message body from a byte stream, validates its framing, and emits the data without
+ * copying. The only exception is a long run of small chunks, which is coalesced.
  *
  *     none, length 0   empty ───────── first push or finish ─────────▶ done
  *     length           bytes ───────── the last byte ────────────────▶ done
@@ -45,23 +48,23 @@ type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
  *                      chunk-data ─▶ chunk-end
  *
  * The caller pushes the bytes that followed the head, even if there are none, and then every chunk
- * until `done` or `violation`. Bytes that push did not consume do not belong to the body. An empty
- * body is done at construction, but sink.end is called by the first push or finish: never before
- * the owner of the sink has the decoder.
+ * until `done` or `violation` is set. Bytes that `push` does not consume are not part of the body.
+ * An empty body is `done` on construction, but `sink.end` is deferred to the first `push` or
+ * `finish`, so it never runs before the caller holds a reference to the decoder.
  */
 export class BodyDecoder {
   private readonly sink: BodyHandler
   private readonly trailerBytesMax: number
   private readonly takesPaddedSizes: boolean
   private readonly decodeLatin1: DecodeLatin1
-  /** Whether trailers follow a body with a length. */
+  /** Whether trailers follow a Content-Length body. */
   private readonly hasTrailers: boolean
-  /** Created with the first line. */
+  /** Created lazily, when the first line is read. */
   private lines: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
   private remaining: number
-  /** The chunks of the present push so far. */
+  /** The number of chunks decoded so far in the current `push`. */
   private chunkCount = 0
   private trailerText = ''
   private refused: HttpViolation | undefined
@@ -76,12 +79,12 @@ export class BodyDecoder {
     this.state = firstState(framing)
   }
 
-  /** Whether no further byte belongs to this body. */
+  /** Whether the whole body has been consumed. */
   get done(): boolean {
     return this.state === 'done' || this.state === 'empty'
   }
 
-  /** Why the body was refused. Nothing is decoded after it. */
+  /** Why the body was rejected. Nothing is decoded after a violation. */
   get violation(): HttpViolation | undefined {
     return this.refused
   }
@@ -97,16 +100,13 @@ export class BodyDecoder {
     return at
   }
 
-  /**
-   * Reports the end of the source. It completes a body that lasts until then; any other unfinished
-   * body is truncated.
-   */
+  /** Signals EOF. This completes a close-delimited body; any other unfinished body is truncated. */
   finish(): 'complete' | 'truncated' {
     if (this.state === 'empty' || this.state === 'until-close') this.complete(NO_TRAILERS)
     return this.state === 'done' ? 'complete' : 'truncated'
   }
 
-  /** Decodes the next part from `at`. Returns the index after it. */
+  /** Decodes the next element, starting at index `at`. Returns the index after it. */
   private step(chunk: Uint8Array, at: number): number {
     switch (this.state) {
       case 'bytes':

@@ -5,7 +5,7 @@ import { HttpViolation } from '../head/violation.ts'
 /** How the end of a body is determined (RFC 9112 §6.3). */
 export type BodyFraming =
   | { readonly kind: 'none' }
-  /** `hasTrailers`: a trailer section follows, which needs an agreement of both ends. */
+  /** `hasTrailers` means that a trailer section follows. Both sides must have negotiated this. */
   | { readonly kind: 'length'; readonly bytes: number; readonly hasTrailers?: true }
   | { readonly kind: 'chunked' }
   /** Responses only: the body ends with the connection, so truncation cannot be detected. */
@@ -16,8 +16,8 @@ const CHUNKED: BodyFraming = { kind: 'chunked' }
 const UNTIL_CLOSE: BodyFraming = { kind: 'until-close' }
 
 /**
- * The framing of a request's body: none without Content-Length and Transfer-Encoding. A CONNECT
- * request that announces a body is refused (RFC 9110 §9.3.6).
+ * Determines the framing of a request body. Without Content-Length or Transfer-Encoding there is no
+ * body. A CONNECT request that declares a body is rejected (RFC 9110 §9.3.6).
  */
 export function requestBodyFraming(head: RequestHead): BodyFraming | HttpViolation {
   const framing = announcedFraming(head.fields, head.minorVersion)
@@ -27,17 +27,17 @@ export function requestBodyFraming(head: RequestHead): BodyFraming | HttpViolati
 }
 
 /**
- * The framing of a response's body. It depends on `requestMethod`: a response to HEAD has the
- * fields of a body without the body, and a response to CONNECT starts a tunnel.
+ * Determines the framing of a response body. It depends on `requestMethod`: a response to HEAD has
+ * framing fields but no body, and a response to CONNECT starts a tunnel.
  *
- * Malformed fields are refused even if no body can follow, because they would be forwarded with the
- * head.
+ * Malformed framing fields are rejected even if no body can follow, because they would be forwarded
+ * with the head.
  */
 export function responseBodyFraming(
   head: ResponseHead,
   requestMethod: string,
 ): BodyFraming | HttpViolation {
-  // In HTTP/1.0 the coding is read as well; the connection then serves no further request (§6.1).
+  // Transfer-Encoding is honoured even in HTTP/1.0, but the connection is then not reused (§6.1).
   const framing = announcedFraming(head.fields, 1) ?? UNTIL_CLOSE
   if (framing instanceof HttpViolation) return framing
   return hasNoBody(head.status, requestMethod) ? NONE : framing
@@ -50,8 +50,8 @@ function hasNoBody(status: number, requestMethod: string): boolean {
 }
 
 /**
- * The framing that the fields announce. Repeated fields are refused, because they would be
- * forwarded as two. ResponseReader has merged equal lengths before (RFC 9110 §8.6).
+ * Returns the framing that the fields declare. Duplicate fields are rejected, because both would be
+ * forwarded. ResponseReader merges identical Content-Length fields first (RFC 9110 §8.6).
  */
 function announcedFraming(
   fields: Fields,

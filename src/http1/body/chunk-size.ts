@@ -2,19 +2,19 @@ import { HTAB, SP, TOKEN_PATTERN as TOKEN } from '../../http/characters.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**
- * The maximum length of a chunk size line without its CRLF. Sizes have a few digits, and extensions
- * are rare.
+ * Maximum length of a chunk size line, excluding the CRLF. Sizes have only a few digits, and chunk
+ * extensions are rare.
  */
 export const CHUNK_LINE_BYTES_MAX = 1_024
 
 const QUOTED = '"(?:[\\t !#-\\[\\]-~\\x80-\\xff]|\\\\[\\t -~\\x80-\\xff])*"'
 
-/** RFC 9112 §7.1.1 without its optional blanks, which recipients interpret differently. */
+/** The RFC 9112 §7.1.1 grammar minus its optional whitespace, which parsers disagree on. */
 const CHUNK_LINE = new RegExp(`^([0-9A-Fa-f]{1,16})(?:;${TOKEN}(?:=(?:${TOKEN}|${QUOTED}))?)*$`)
 
 /**
- * Reads the size in bytes from a chunk size line (RFC 9112 §7.1). Extensions are checked and
- * dropped. A size beyond 2^53 - 1 is refused.
+ * Parses a chunk size line (RFC 9112 §7.1) and returns the size in bytes. Chunk extensions are
+ * validated and discarded. Sizes above 2^53 - 1 are rejected.
  */
 export function parseChunkSize(line: string): number | HttpViolation {
   const match = CHUNK_LINE.exec(line)
@@ -22,7 +22,7 @@ export function parseChunkSize(line: string): number | HttpViolation {
   return Number.isSafeInteger(size) ? size : new HttpViolation('bad-chunk')
 }
 
-/** A chunk size line without the blanks after its size, which have only one meaning. */
+/** Strips whitespace after the size in a chunk size line, which is invalid but unambiguous. */
 export function withoutPadding(line: string): string {
   const last = line.charCodeAt(line.length - 1)
   if (last !== SP && last !== HTAB && !line.includes(';')) return line

@@ -3,20 +3,20 @@ import { formatFieldLines } from '../head/field-lines.ts'
 import type { Fields } from '../../http/fields.ts'
 
 /**
- * Chunked framing around the data, which is not copied (RFC 9112 §7.1):
+ * Chunked encoding (RFC 9112 §7.1) is written around the data, so the data is never copied:
  *
- *     chunkLead(31)  31 bytes  CHUNK_TAIL   …   lastChunk([])
- *     1f CR LF       data      CR LF            0 CR LF CR LF
+ *     formatChunkSize(31)  31 bytes  CHUNK_TAIL   …   formatLastChunk([])
+ *     1f CR LF             data      CR LF            0 CR LF CR LF
  */
 export const CHUNK_TAIL = '\r\n'
 
-/** The size line before a chunk's data. A size of 0 would end the body. */
+/** Formats the size line that precedes a chunk's data. A size of 0 would terminate the body. */
 export function chunkLead(byteLength: number): string {
-  assert(Number.isSafeInteger(byteLength) && byteLength > 0, 'a chunk has bytes')
+  assert(Number.isSafeInteger(byteLength) && byteLength > 0, 'a chunk must not be empty')
   return `${byteLength.toString(16)}\r\n`
 }
 
-/** The end of the body, with its trailers. */
+/** Formats the terminating zero-length chunk, followed by the trailers. */
 export function lastChunk(trailers: Readonly<Fields>): string {
   return `0\r\n${formatFieldLines(trailers)}\r\n`
 }

@@ -13,7 +13,7 @@ const MORE: LineProgress = { kind: 'more' }
 const TOO_LONG: LineProgress = { kind: 'too-long' }
 const BARE_LINE_FEED: LineProgress = { kind: 'bare-line-feed' }
 
-/** Reads the short lines between the data of a chunked body, each as soon as its LF has arrived. */
+/** Reads the framing lines of a chunked body, returning each one as soon as its LF arrives. */
 export class LineReader {
   private readonly decodeLatin1: DecodeLatin1
   private readonly held = new HeldBytes()
@@ -23,8 +23,8 @@ export class LineReader {
   }
 
   /**
-   * Reads from `start`. After 'more', the rest of the chunk is consumed. The line may have up to
-   * `bytesMax` bytes and a CRLF.
+   * Reads a line of at most `bytesMax` bytes plus CRLF, beginning at `start`. A result of 'more'
+   * means that the rest of the chunk was consumed.
    */
   read(chunk: Uint8Array, start: number, bytesMax: number): LineProgress {
     const limit = start + bytesMax + 2 - this.held.length
@@ -48,7 +48,7 @@ export class LineReader {
   }
 }
 
-/** A loop, because a native search would not stop at `to`, and these lines are short. */
+/** Uses a loop because `indexOf` cannot stop at `to`, and these lines are short. */
 function findLineFeed(bytes: Uint8Array, from: number, to: number): number {
   for (let at = from; at < to; at += 1) {
     if (bytes[at] === LF) return at

@@ -3,16 +3,17 @@ import { CR, LF } from '../../http/characters.ts'
 const CRLF_BYTES = 2
 const DIGITS_MAX = 2
 
-/** The data of some chunks as one piece, and the index after the last of them. */
+/** The concatenated data of several chunks, and the index after the last one. */
 export interface JoinedChunks {
   readonly data: Uint8Array
   readonly end: number
 }
 
 /**
- * Joins the whole chunks of up to 255 bytes that follow each other from `start`, where a size line
- * begins. A read may have ten thousand, and each would be a frame or a write on every later hop.
- * Anything else ends the run and is left to the decoder, which also finds the violations.
+ * Coalesces a run of complete chunks of up to 255 bytes each, beginning with the size line at
+ * `start`. One read can contain ten thousand such chunks, and each would otherwise cost a frame or
+ * a write on every later hop. Anything else ends the run and is left to the decoder, which also
+ * detects malformed input.
  */
 export function joinSmallChunks(bytes: Uint8Array, start: number): JoinedChunks | undefined {
   let end = start
@@ -31,7 +32,7 @@ export function joinSmallChunks(bytes: Uint8Array, start: number): JoinedChunks 
   return { data, end }
 }
 
-/** The size of the whole small chunk at `start`; 0 if there is none. */
+/** Returns the size of the complete small chunk at `start`, or 0 if there is none. */
 function sizeAt(bytes: Uint8Array, start: number): number {
   let size = 0
   let at = start

@@ -4,9 +4,10 @@ import { CONNECTION_FIELDS } from '../../http/hop-by-hop.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**
- * Fields that a recipient needs before the body: framing, routing, authentication, conditions,
- * content. A recipient that merges trailers into the head would decide anew (RFC 9110 §6.5.1). The
- * list is that of Go's httpguts, with cookies (RFC 7230 §4.1.2).
+ * Fields that are forbidden in trailers because a recipient needs them before the body: framing,
+ * routing, authentication, conditionals and content metadata. A recipient that merges trailers into
+ * the head could otherwise act on them (RFC 9110 §6.5.1). The list comes from Go's httpguts, plus
+ * cookies (RFC 7230 §4.1.2).
  */
 const HEAD_ONLY: ReadonlySet<string> = new Set([
   ...CONNECTION_FIELDS,
@@ -31,14 +32,14 @@ const HEAD_ONLY: ReadonlySet<string> = new Set([
   'www-authenticate',
 ])
 
-/** Whether a field is allowed in trailers. The conditions of a request (`If-…`) are not. */
+/** Whether a field is allowed in trailers. Conditional request fields (`If-…`) are not. */
 export function mayTrail(lowerName: string): boolean {
   return !HEAD_ONLY.has(lowerName) && !lowerName.startsWith('if-')
 }
 
 /**
- * Reads the lines of a trailer section (RFC 9112 §7.1.2). Fields that belong to the head are
- * dropped, so that no recipient uses them.
+ * Parses a trailer section (RFC 9112 §7.1.2), dropping fields that are forbidden in trailers so
+ * that no recipient acts on them.
  */
 export function parseTrailers(text: string): Fields | HttpViolation {
   const trailers = parseFieldLines(text, 0)

@@ -19,7 +19,7 @@ const line = fc.record({
   added: fc.array(fc.tuple(name, value), { maxLength: 1 }),
 })
 
-test('ReceivedLines: any fields give the same text with and without them', () => {
+test('ReceivedLines: produces the same output as plain formatting for any fields', () => {
   fc.assert(
     fc.property(fc.array(line), fc.boolean(), (lines, hasLastEnd) => {
       const text = lines.map((l) => `${l.name}:${l.blanks[0]}${l.value}${l.blanks[1]}\r\n`).join('')
@@ -38,7 +38,7 @@ test('ReceivedLines: only new fields are formatted', () => {
   expect(formatFieldLines(['a', '1', 'x', '0', 'd', '4'], lines)).toBe('A: 1\r\nx: 0\r\nD: 4\r\n')
 })
 
-test('ReceivedLines: a field that was changed in place is written and checked anew', () => {
+test('ReceivedLines: a field mutated in place is reformatted and revalidated', () => {
   const { fields, lines } = parse('a: 123\r\n')
   fields[1] = '456'
   expect(formatFieldLines(fields, lines)).toBe('a: 456\r\n')

@@ -5,7 +5,7 @@ import type { Fields } from '../../http/fields.ts'
 import { HttpViolation } from './violation.ts'
 
 /**
- * The maximum number of fields in a request head or trailer section. The limit in bytes alone would
+ * The maximum number of fields in a request head or trailer section. The size limit alone would
  * allow thousands.
  */
 export const FIELDS_MAX = 1_000
@@ -14,8 +14,8 @@ export const FIELDS_MAX = 1_000
 export const RESPONSE_FIELDS_MAX = 10_000
 
 /**
- * Reads field lines (RFC 9112 §5) from `from` to the end of the text, where the last CRLF may be
- * missing. One malformed line refuses the message.
+ * Parses field lines (RFC 9112 §5) from index `from` to the end of `text`. The final CRLF is
+ * optional. A single malformed line invalidates the whole message.
  *
  *     name ":" OWS value OWS CRLF
  *     └token┘      └text┘
@@ -41,8 +41,8 @@ export function parseFieldLines(
 }
 
 /**
- * Writes fields as lines. Asserts on a name or value that could break a line: fields from peers
- * were checked when they were read.
+ * Serializes fields as header lines. A name or value that could inject a line break fails an
+ * assertion, since fields from peers were already validated when they were parsed.
  */
 export function formatFieldLines(fields: Readonly<Fields>, received?: ReceivedLines): string {
   if (received !== undefined) return received.format(fields)
@@ -54,31 +54,32 @@ export function formatFieldLines(fields: Readonly<Fields>, received?: ReceivedLi
 }
 
 function formatLine(name: string, value: string): string {
-  assert(isToken(name), 'a field name is a token')
-  assert(isAllOfClass(value, TEXT), 'a field value has no control characters')
+  assert(isToken(name), 'a field name must be a token')
+  assert(isAllOfClass(value, TEXT), 'a field value must not contain control characters')
   return `${name}: ${value}\r\n`
 }
 
-/** How many fields in a row may be missing, so that the lines after them are still found. */
+/** How many consecutive received fields the lookup skips when searching for the next match. */
 const DROPPED_MAX = 2
 
-/** The colon, the space and the line end. */
+/** Fixed overhead of a field line: colon, space and CRLF. */
 const LINE_BYTES = 4
 
 /**
- * The field lines of a head as they were read and checked. Most of them leave a proxy unchanged,
- * and a slice of their text costs less than to check and join each name and value again.
+ * The raw, already validated field lines of a received head. A proxy forwards most lines unchanged,
+ * and slicing the original text is cheaper than validating and concatenating each name and value
+ * again.
  *
  *     received   Host  Accept  Cookie  Connection  Priority
  *     sent       Host  Accept  Cookie              Priority  X-Forwarded-For
  *                └───── a slice ─────┘             └ slice ┘ └─ formatted ─┘
  *
- * The fields alone decide what is sent: the text is the same with and without this class.
+ * This is purely an optimization: the output depends only on the fields passed to `format`.
  */
 export class ReceivedLines {
   private readonly text: string
   private readonly start: number
-  /** A copy, so that no change of a head's fields can bring back an old line. */
+  /** A private copy, so that mutating the head's headers cannot cause a stale line to be sent. */
   private readonly fields: Readonly<Fields>
 
   private constructor(text: string, start: number, fields: Readonly<Fields>) {
@@ -88,8 +89,8 @@ export class ReceivedLines {
   }
 
   /**
-   * `fields` were parsed from `start` to the end of `text`. Undefined unless each line is exactly
-   * `name: value` and CRLF, so that unusual blanks reach no other parser.
+   * Wraps `fields`, which were parsed from `start` to the end of `text`. Returns undefined unless
+   * every line is exactly `name: value` plus CRLF, so unusual whitespace is never forwarded.
    */
   static of(text: string, start: number, fields: Readonly<Fields>): ReceivedLines | undefined {
     let at = start
@@ -101,10 +102,10 @@ export class ReceivedLines {
     return new ReceivedLines(text, start, fields)
   }
 
-  /** Writes `fields` as lines. Those that were not received are checked. */
+  /** Serializes `fields`, reusing received lines where possible and validating all others. */
   format(fields: Readonly<Fields>): string {
     let lines = ''
-    // The slice that grows, and the index of the received field after it.
+    // [start, end) is the slice being extended; `next` indexes the received field after it.
     let start = this.start
     let end = start
     let next = 0
@@ -147,7 +148,7 @@ export function isLineEnd(text: string, at: number): boolean {
   return text.charCodeAt(at) === CR && text.charCodeAt(at + 1) === LF
 }
 
-/** The violation for a character that no line may contain. */
+/** Returns the violation for the forbidden character at index `at`. */
 export function badCharacter(text: string, at: number): HttpViolation {
   return new HttpViolation(text.charCodeAt(at) === LF ? 'bare-line-feed' : 'control-character')
 }

@@ -33,7 +33,7 @@ const responseArb = fc.record({
   fields: fieldsArb,
 })
 
-test('parseRequestHead: reads a written head, with and without the last CRLF', () => {
+test('parseRequestHead: parses a serialized head, with or without the final CRLF', () => {
   fc.assert(
     fc.property(requestArb, (head) => {
       const text = formatRequestHead(head)
@@ -43,7 +43,7 @@ test('parseRequestHead: reads a written head, with and without the last CRLF', (
   )
 })
 
-test('parseResponseHead: reads a written head', () => {
+test('parseResponseHead: parses a serialized head', () => {
   fc.assert(
     fc.property(responseArb, (head) => {
       expect(parseResponseHead(formatResponseHead(head).slice(0, -2))).toMatchObject(head)
@@ -127,7 +127,7 @@ test.each([
   ['GET / HTTP/0.9', 'bad-version'],
   ['GET / http/1.1', 'bad-version'],
   ['GET / HTTP/1.11', 'bad-request-line'],
-])('%j is refused: %s', (line, code) => {
+])('%j is rejected: %s', (line, code) => {
   expect(request(line)).toBe(code)
 })
 
@@ -158,7 +158,7 @@ test.each([
   ['HTTP/1.1 200 O\nK', 'bare-line-feed'],
   ['HTTP/1.2 200 OK', 'bad-version'],
   ['ICY 200 OK', 'bad-version'],
-])('%j is refused: %s', (line, code) => {
+])('%j is rejected: %s', (line, code) => {
   expect(response(line)).toBe(code)
 })
 
@@ -177,12 +177,12 @@ test.each([
   ['A: b\x0b', 'control-character'],
   ['A: b\u0100', 'control-character'],
   ['A: b\nC: d', 'bare-line-feed'],
-])('parseRequestHead: refuses the field line %j: %s', (line, code) => {
+])('parseRequestHead: rejects the field line %j: %s', (line, code) => {
   expect(request('GET / HTTP/1.1', line)).toBe(code)
   expect(request('GET / HTTP/1.1', line, 'Last: c')).toBe(code)
 })
 
-test('parseResponseHead: trims blanks around a value and keeps those inside', () => {
+test('parseResponseHead: trims whitespace around a value but not inside it', () => {
   const head = parseResponseHead('HTTP/1.1 200 OK\r\nA:\t b \t c\t \r\nB:\r\nC: \t \r\n')
   expect(head).toMatchObject({ fields: ['A', 'b \t c', 'B', '', 'C', ''] })
 })
@@ -202,7 +202,7 @@ test('parseRequestHead: requires exactly one Host; HTTP/1.0 may have none', () =
   ])
 })
 
-test('head parsers: the number of fields has a limit', () => {
+test('head parsers: limit the number of fields', () => {
   const fields = (count: number) =>
     codeOf(parseResponseHead(`HTTP/1.1 200\r\n${'a:\r\n'.repeat(count)}`))
   expect(fields(RESPONSE_FIELDS_MAX)).toBe('accepted')

@@ -15,18 +15,18 @@ export interface RequestHead {
   target: string
   minorVersion: 0 | 1
   fields: Fields
-  /** Of a head that was read, to write it again at less cost. */
+  /** The raw header lines of a parsed head, which make serializing it again cheaper. */
   lines?: ReceivedLines | undefined
 }
 
 export interface ResponseHead {
   /** 100 to 999. */
   status: number
-  /** Often empty. Has no effect. */
+  /** The reason phrase, which is often empty and carries no meaning. */
   reason: string
   minorVersion: 0 | 1
   fields: Fields
-  /** Of a head that was read, to write it again at less cost. */
+  /** The raw header lines of a parsed head, which make serializing it again cheaper. */
   lines?: ReceivedLines | undefined
 }
 
@@ -34,9 +34,9 @@ const VERSION = 'HTTP/1.'
 const VERSION_LENGTH = 'HTTP/1.1'.length
 
 /**
- * Reads a request head (RFC 9112 §3, §5) from latin1 text, as HeadReader returns it. It is as
- * strict as the RFC allows: text that two parsers read differently can be used for request
- * smuggling.
+ * Parses a request head (RFC 9112 §3, §5) from the latin1 text returned by HeadReader. Parsing is
+ * as strict as the RFC allows, because any input that two parsers interpret differently enables
+ * request smuggling.
  */
 export function parseRequestHead(text: string): RequestHead | HttpViolation {
   const head = parseRequestLines(text)
@@ -46,10 +46,7 @@ export function parseRequestHead(text: string): RequestHead | HttpViolation {
   return hasProperHost(fields, minorVersion) ? head : new HttpViolation('bad-host')
 }
 
-/**
- * Reads a request head without the rules for the target's form and for Host, which a caller checks
- * itself.
- */
+/** Parses a request head without validating the target form or Host. The caller must check both. */
 export function parseRequestLines(text: string): RequestHead | HttpViolation {
   const methodEnd = skipClass(text, 0, TOKEN)
   const targetStart = methodEnd + 1
@@ -72,8 +69,8 @@ export function parseRequestLines(text: string): RequestHead | HttpViolation {
 }
 
 /**
- * Reads a response head (RFC 9112 §4, §5). A missing reason is accepted with and without the space
- * before it: the grammar requires the space, but some servers omit it.
+ * Parses a response head (RFC 9112 §4, §5). A missing reason phrase is accepted with or without the
+ * preceding space: the grammar requires the space, but some servers omit it.
  */
 export function parseResponseHead(text: string): ResponseHead | HttpViolation {
   const minorVersion = parseMinorVersion(text, 0)
@@ -95,8 +92,8 @@ export function parseResponseHead(text: string): ResponseHead | HttpViolation {
 }
 
 /**
- * The last digit of the version. The name is case-sensitive, and version 1.2 does not exist (RFC
- * 9112 §2.3).
+ * Parses the HTTP version and returns its minor digit. "HTTP" is case-sensitive, and there is no
+ * version 1.2 (RFC 9112 §2.3).
  */
 function parseMinorVersion(text: string, at: number): 0 | 1 | undefined {
   if (!text.startsWith(VERSION, at)) return undefined
@@ -110,7 +107,7 @@ function parseStatus(text: string, at: number): number | undefined {
   return /^[1-9][0-9][0-9]$/.test(digits) ? Number(digits) : undefined
 }
 
-/** Whether the target has one of the four forms of RFC 9112 §3.2 that its method allows. */
+/** Whether the target is in a form that RFC 9112 §3.2 allows for the method. */
 function isTargetForm(method: string, target: string): boolean {
   if (method === 'CONNECT') return /^[^/?#@]+:\d+$/.test(target)
   if (target.startsWith('/')) return true
@@ -119,8 +116,8 @@ function isTargetForm(method: string, target: string): boolean {
 }
 
 /**
- * RFC 9112 §3.2: exactly one Host; HTTP/1.0 may have none. The value is checked when the request is
- * routed.
+ * Requires exactly one Host, which HTTP/1.0 may omit (RFC 9112 §3.2). Its value is validated during
+ * routing.
  */
 function hasProperHost(fields: Fields, minorVersion: 0 | 1): boolean {
   const count = fieldCount(fields, 'host')

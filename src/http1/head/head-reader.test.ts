@@ -30,7 +30,7 @@ function cut(bytes: Uint8Array, sizes: number[]): Uint8Array[] {
 
 const sizesArb = fc.array(fc.nat({ max: 9 }), { maxLength: 40 })
 
-test('HeadReader: the first empty line ends the head for any cuts', () => {
+test('HeadReader: the first empty line ends the head, however the input is split', () => {
   const piece = fc.constantFrom('\r\n', 'a', 'bc: def', '\r', 'wxyz')
   fc.assert(
     fc.property(fc.array(piece, { maxLength: 30 }), sizesArb, (pieces, sizes) => {
@@ -45,7 +45,7 @@ test('HeadReader: the first empty line ends the head for any cuts', () => {
   )
 })
 
-test('HeadReader: accepts a head of exactly the limit and refuses one byte more', () => {
+test('HeadReader: accepts a head exactly at the size limit and rejects one byte more', () => {
   const head = `GET / HTTP/1.1\r\nHost: ${'a'.repeat(40)}\r\n\r\n`
   fc.assert(
     fc.property(sizesArb, (sizes) => {
@@ -60,7 +60,7 @@ test('HeadReader: accepts a head of exactly the limit and refuses one byte more'
   )
 })
 
-test('HeadReader: the rest after a head is a view into the chunk', () => {
+test('HeadReader: returns the bytes after a head as a view into the chunk', () => {
   const chunk = bytesOf('HTTP/1.1 200 OK\r\n\r\nbody')
   const progress = new HeadReader(100, decodeLatin1).push(chunk)
   expect(progress.kind === 'head' && progress.rest.buffer).toBe(chunk.buffer)
@@ -74,7 +74,7 @@ test('HeadReader: copies a partial head, so that the chunk may be overwritten', 
   expect(read(reader, [bytesOf('\r\n\r\n')])).toEqual({ head: 'HTTP/1.1 200\r\n', rest: '' })
 })
 
-test('HeadReader: refuses a line that ends with LF alone at once', () => {
+test('HeadReader: rejects a bare LF immediately', () => {
   const read1 = (...texts: string[]) => read(new HeadReader(100, decodeLatin1), texts.map(bytesOf))
   expect(read1('GET / HTTP/1.1\nHost: a\n\n')).toBe('bare-line-feed')
   expect(read1('GET / HTTP/1.1', '\n')).toBe('bare-line-feed')
@@ -93,7 +93,7 @@ test('HeadReader: reads the next head after a reset', () => {
   })
 })
 
-test('HeadReader: returns one character for each byte', () => {
+test('HeadReader: decodes each byte as one character', () => {
   const chunk = Uint8Array.from([...bytesOf('A: '), 0xe4, 0xff, ...bytesOf('\r\n\r\n')])
   expect(read(new HeadReader(100, decodeLatin1), [chunk])).toEqual({
     head: 'A: \xe4\xff\r\n',

@@ -3,13 +3,14 @@ import { CR, LF } from '../../http/characters.ts'
 import { HeldBytes } from './held-bytes.ts'
 import { HttpViolation } from './violation.ts'
 
-/** Converts bytes to text with one character each. Callers pass the native one of Buffer. */
+/** Decodes bytes as latin1, one character per byte. Callers inject Buffer's native decoder. */
 export type DecodeLatin1 = (bytes: Uint8Array, start: number, end: number) => string
 
 export type HeadProgress =
   | { readonly kind: 'more' }
   /**
-   * `text` has the lines with their CRLFs, without the empty line. `rest` are the bytes after it.
+   * `text` holds the lines with their CRLFs, excluding the terminating empty line. `rest` is the
+   * data after the head.
    */
   | { readonly kind: 'head'; readonly text: string; readonly rest: Uint8Array }
   | { readonly kind: 'violation'; readonly violation: HttpViolation }
@@ -17,13 +18,13 @@ export type HeadProgress =
 const MORE: HeadProgress = { kind: 'more' }
 
 /**
- * Finds the end of a message head across chunks. A head that is complete in the first chunk, as
- * nearly all are, is decoded in place. Only a split head is copied.
+ * Finds the end of a message head across chunks. Nearly all heads arrive in a single chunk and are
+ * decoded in place. Only a split head is buffered.
  *
  *              ┌──── more ◀──┐
- *     push ──▶ ┤             └─ no end yet, room left
- *              ├──▶ head        empty line found; reset() for the next one
- *              └──▶ violation   over the limit, or a line that ends without CR; final
+ *     push ──▶ ┤             └─ incomplete, and below the size limit
+ *              ├──▶ head        empty line found; call reset() before the next head
+ *              └──▶ violation   size limit exceeded, or a bare LF; terminal
  */
 export class HeadReader {
   private readonly headBytesMax: number
@@ -31,13 +32,13 @@ export class HeadReader {
   private readonly held = new HeldBytes()
   private readonly takesBareLineFeeds: boolean
   private ended = false
-  /** Whether a head had a line that ended with LF alone. */
+  /** Whether any head so far contained a bare LF. */
   hadBareLineFeed = false
 
   /**
-   * `headBytesMax` includes the empty line. With `takesBareLineFeeds`, lines may end with LF alone,
-   * and the text has them as they arrived. Such a head may end before the text does, at an empty
-   * line inside it.
+   * `headBytesMax` includes the terminating empty line. With `allowsBareLineFeeds`, lines may end
+   * with a bare LF and are returned unmodified. The returned text may then extend past the end of
+   * the head, which is its first empty line.
    */
   constructor(headBytesMax: number, decodeLatin1: DecodeLatin1, takesBareLineFeeds = false) {
     this.takesBareLineFeeds = takesBareLineFeeds
@@ -46,7 +47,7 @@ export class HeadReader {
   }
 
   push(chunk: Uint8Array): HeadProgress {
-    assert(!this.ended, 'a head reader is reset before the next head')
+    assert(!this.ended, 'reset() must be called before reading another head')
     const heldBefore = this.held.length
     if (heldBefore === 0) {
       const end = findHeadEnd(chunk, 0, Math.min(chunk.length, this.headBytesMax))
@@ -77,7 +78,7 @@ export class HeadReader {
   private unfinished(chunk: Uint8Array, heldBefore: number): HeadProgress {
     const { buffer, length } = this.held
     if (this.takesBareLineFeeds) {
-      // As above, with at most two bytes.
+      // The terminator may begin in the last two bytes of the previous chunk.
       const last = findLastLineFeed(buffer.subarray(0, length), Math.max(0, heldBefore - 2))
       if (last !== -1) {
         this.hadBareLineFeed = true
@@ -85,8 +86,7 @@ export class HeadReader {
         return this.head(buffer, last + 1, chunk.subarray(end - heldBefore))
       }
     } else if (hasBareLineFeed(buffer.subarray(0, length), heldBefore)) {
-      // Without this, a peer that ends lines with LF alone would wait for a response until its
-      // timeout.
+      // Reject now, or a peer that uses bare LFs would hang until it times out.
       return this.refuse(new HttpViolation('bare-line-feed'))
     }
     if (this.held.length < this.headBytesMax) return MORE
@@ -101,8 +101,8 @@ export class HeadReader {
 }
 
 /**
- * The index after the first CR LF CR LF in [from, to), or -1. Checks the byte at which the sequence
- * could end and skips as many bytes as that byte excludes (Boyer and Moore):
+ * Returns the index after the first CR LF CR LF in [from, to), or -1. Uses Boyer-Moore: it inspects
+ * the byte where the sequence could end, and skips as far as that byte allows:
  *
  *     another byte   not part of the sequence     skip 4
  *     LF             may be the second byte       skip 2
@@ -133,10 +133,7 @@ function hasBareLineFeed(bytes: Uint8Array, from: number): boolean {
   return false
 }
 
-/**
- * The index of the LF that ends the last line before the first empty line, with or without CR; or
- * -1.
- */
+/** Returns the index of the LF just before the first empty line (LF or CRLF), or -1. */
 function findLastLineFeed(bytes: Uint8Array, from: number): number {
   for (let at = bytes.indexOf(LF, from); at !== -1; at = bytes.indexOf(LF, at + 1)) {
     if (bytes[bytes[at + 1] === CR ? at + 2 : at + 1] === LF) return at

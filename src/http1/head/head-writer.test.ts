@@ -8,7 +8,7 @@ const RESPONSE = { status: 200, reason: '', minorVersion: 1, fields: ['A', ''] }
 const request = (part: object) => formatRequestHead({ ...REQUEST, fields: ['Host', 'a'], ...part })
 const response = (part: object) => formatResponseHead({ ...RESPONSE, fields: ['A', ''], ...part })
 
-test('head writers: write a head with its empty line', () => {
+test('head writers: serialize a head, including the terminating empty line', () => {
   expect(request({})).toBe('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
   expect(response({})).toBe('HTTP/1.1 200 \r\nA: \r\n\r\n')
   expect(response({ minorVersion: 0, reason: 'OK', fields: [] })).toBe('HTTP/1.0 200 OK\r\n\r\n')
@@ -16,7 +16,7 @@ test('head writers: write a head with its empty line', () => {
 
 // A character beyond latin1 would lose its upper byte: U+010A would become a line feed.
 test.each(['a\r\nb', 'a\nb', 'a\rb', 'a\0b', '\x7f', '\u010a', '\u{1f600}'])(
-  'head writers: assert on %j in any part of a head',
+  'head writers: throw on %j in any part of a head',
   (bad) => {
     expect(() => request({ method: bad })).toThrow('token')
     expect(() => request({ target: bad })).toThrow('target')
@@ -27,7 +27,7 @@ test.each(['a\r\nb', 'a\nb', 'a\rb', 'a\0b', '\x7f', '\u010a', '\u{1f600}'])(
   },
 )
 
-test('formatRequestHead: asserts on an empty or malformed method, target or name', () => {
+test('formatRequestHead: throws on an empty or malformed method, target or header name', () => {
   expect(() => request({ method: '' })).toThrow('method')
   expect(() => request({ target: '' })).toThrow('target')
   expect(() => request({ fields: ['', 'a'] })).toThrow('name')
@@ -36,7 +36,7 @@ test('formatRequestHead: asserts on an empty or malformed method, target or name
 })
 
 test.each([99, 1_000, 200.5, Number.NaN])(
-  'formatResponseHead: asserts on the status %d',
+  'formatResponseHead: throws on status %d',
   (status) => {
     expect(() => response({ status })).toThrow('status')
   },
@@ -48,7 +48,7 @@ test('chunked encoder: writes the size before a chunk and the trailers after the
   expect(lastChunk(['X-Sum', '1'])).toBe('0\r\nX-Sum: 1\r\n\r\n')
 })
 
-test('chunkLead: asserts on an empty chunk, which would end the body', () => {
+test('formatChunkSize: throws on an empty chunk, which would terminate the body', () => {
   expect(() => chunkLead(0)).toThrow('bytes')
   expect(() => chunkLead(1.5)).toThrow('bytes')
 })

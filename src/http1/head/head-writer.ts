@@ -4,23 +4,24 @@ import { formatFieldLines } from './field-lines.ts'
 import type { RequestHead, ResponseHead } from './head-parser.ts'
 
 /**
- * Writes a request head as latin1 text with its empty line. Asserts on characters that could break
- * a line: heads from peers were checked when they were read.
+ * Serializes a request head as latin1 text, including the terminating empty line. Characters that
+ * could inject a line break fail an assertion, since heads from peers were already validated when
+ * they were parsed.
  */
 export function formatRequestHead(head: Readonly<RequestHead>): string {
   const { method, target, minorVersion, fields, lines } = head
-  assert(isToken(method), 'a method is a token')
-  assert(target !== '' && isAllOfClass(target, TARGET), 'a target has no blanks and no controls')
+  assert(isToken(method), 'the method must be a token')
+  assert(target !== '' && isAllOfClass(target, TARGET), 'the target must not be empty or contain whitespace or control characters')
   return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(fields, lines)}\r\n`
 }
 
 /**
- * Writes a response head as latin1 text with its empty line. The space before an empty reason
- * stays.
+ * Serializes a response head as latin1 text, including the terminating empty line. The space after
+ * the status code is written even if the reason phrase is empty.
  */
 export function formatResponseHead(head: Readonly<ResponseHead>): string {
   const { status, reason, minorVersion, fields, lines } = head
-  assert(Number.isInteger(status) && status >= 100 && status <= 999, 'a status has three digits')
-  assert(isAllOfClass(reason, TEXT), 'a reason has no control characters')
+  assert(Number.isInteger(status) && status >= 100 && status <= 999, 'the status must have three digits')
+  assert(isAllOfClass(reason, TEXT), 'the reason phrase must not contain control characters')
   return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(fields, lines)}\r\n`
 }

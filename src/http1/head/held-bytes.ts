@@ -1,10 +1,10 @@
 const EMPTY = new Uint8Array(0)
 
 /**
- * Bytes of an incomplete line or head, copied into one growing buffer. The caller may reuse the
- * chunks in which they arrived, and a list of small chunks would cost an object each.
+ * A growable buffer for an incomplete line or head. Bytes are copied, because the caller may reuse
+ * its chunks and a list of small chunks would cost one object each.
  *
- *     buffer  [ held ──────── length ┊ free space ]
+ *     buffer  [ data ──────── length ┊ free space ]
  */
 export class HeldBytes {
   buffer: Uint8Array = EMPTY

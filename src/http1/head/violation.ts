@@ -1,6 +1,6 @@
 /**
- * The reasons for which a message is refused. `text` is for people; `meaning` names the rule and
- * says why tolerance would not be safe. Callers compare codes only.
+ * All reasons for rejecting a message. `text` is the human-readable message; `meaning` documents
+ * the rule and why leniency would be unsafe. Callers compare only the codes.
  */
 const VIOLATIONS = {
   'head-too-large': {
@@ -9,15 +9,15 @@ const VIOLATIONS = {
   },
   'too-many-fields': {
     text: 'the message has too many header fields',
-    meaning: 'The number of fields in a head or trailer section is limited, too.',
+    meaning: 'Heads and trailer sections are limited by field count as well as by size.',
   },
   'bare-line-feed': {
     text: 'a line ends without a carriage return',
-    meaning: 'RFC 9112 §2.2 leaves this to the parser, so two parsers may read different messages.',
+    meaning: 'RFC 9112 §2.2 lets parsers choose how to treat a bare LF, so they may disagree.',
   },
   'control-character': {
     text: 'a line contains a control character',
-    meaning: 'RFC 9110 §5.5: CR, LF and NUL in a value are dangerous, the others invalid.',
+    meaning: 'RFC 9110 §5.5: CR, LF and NUL in a value are dangerous; other controls are invalid.',
   },
   'bad-request-line': {
     text: 'the request line is malformed',
@@ -30,7 +30,7 @@ const VIOLATIONS = {
   },
   'bad-version': {
     text: 'the HTTP version is neither 1.0 nor 1.1',
-    meaning: 'The framing depends on the version, and no other version has this format.',
+    meaning: 'Framing depends on the version, and only 1.0 and 1.1 use this message format.',
   },
   'bad-field-name': {
     text: 'a header field name is malformed',
@@ -42,15 +42,16 @@ const VIOLATIONS = {
   },
   'bad-host': {
     text: 'the request does not have exactly one Host field',
-    meaning: 'RFC 9112 §3.2: with two, parsers may route one request to different services.',
+    meaning: 'RFC 9112 §3.2: with two Host fields, parsers may route a request differently.',
   },
   'bad-content-length': {
     text: 'the Content-Length is malformed or repeated',
-    meaning: 'RFC 9110 §8.6: one field of digits. Equal copies are merged in responses only.',
+    meaning: 'RFC 9110 §8.6: a single field, digits only. Identical duplicates are merged only in ' +
+      'responses.',
   },
   'bad-transfer-encoding': {
     text: 'the Transfer-Encoding is not exactly "chunked"',
-    meaning: 'RFC 9112 §6.1: another coding, a repetition, or a request of HTTP/1.0.',
+    meaning: 'RFC 9112 §6.1: rejects other codings, duplicates, and use in an HTTP/1.0 request.',
   },
   'two-framings': {
     text: 'Transfer-Encoding and Content-Length exclude each other',
@@ -58,7 +59,7 @@ const VIOLATIONS = {
   },
   'connect-body': {
     text: 'a CONNECT request cannot have a body',
-    meaning: 'RFC 9110 §9.3.6: one parser would read a body, another one the bytes of the tunnel.',
+    meaning: 'RFC 9110 §9.3.6: one parser would see a body where another sees tunnel data.',
   },
   'bad-chunk': {
     text: 'a chunk of the body is malformed',
@@ -66,7 +67,7 @@ const VIOLATIONS = {
   },
   'chunk-line-too-long': {
     text: 'a chunk size line is too long',
-    meaning: 'Extensions have no effect here (RFC 9112 §7.1.1), and need a limit.',
+    meaning: 'Chunk extensions are ignored (RFC 9112 §7.1.1), but their size must be bounded.',
   },
   'trailers-too-large': {
     text: 'the trailer section is too large',
@@ -74,7 +75,7 @@ const VIOLATIONS = {
   },
   'too-many-informational': {
     text: 'too many interim responses precede the final one',
-    meaning: 'RFC 9110 §15.2 allows any number, so a limit must end an endless series.',
+    meaning: 'RFC 9110 §15.2 allows any number, so a limit is needed to stop an endless series.',
   },
   'no-switch': {
     text: 'the service did not switch to the protocol of the request',
@@ -82,13 +83,14 @@ const VIOLATIONS = {
   },
   'unasked-switch': {
     text: 'the response switches to a protocol that was not requested',
-    meaning: 'RFC 9110 §15.2.2: 101 answers an Upgrade. Other parsers would read the rest as HTTP.',
+    meaning: 'RFC 9110 §15.2.2: a 101 must answer an Upgrade. Other parsers would treat what ' +
+      'follows as HTTP.',
   },
 } as const satisfies Record<string, { text: string; meaning: string }>
 
 export type HttpViolationCode = keyof typeof VIOLATIONS
 
-/** The refusal of a message, as a value: bytes of a peer never throw. */
+/** An HTTP protocol violation. It is returned as a value, because remote input never throws. */
 export class HttpViolation {
   readonly code: HttpViolationCode
 

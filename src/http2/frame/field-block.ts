@@ -1,13 +1,16 @@
 import { Flag, type Frame } from './frame.ts'
 
-/** A block may have so many frames, and one more for each KiB in it. */
+/** A block may use this many frames, plus one for each KiB that it contains. */
 const FREE_FRAMES = 16
 const BYTES_PER_FRAME = 1_024
 
-/** Browsers keep less than 1 MiB of cookies for a site, and the bound is at least 256 KiB. */
+/**
+ * A block this many times over `bytesMax` (at least 256 KiB) is treated as an attack. Browsers
+ * store less than 1 MiB of cookies per site.
+ */
 const ENDLESS_FACTOR = 8
 
-/** A field block that HEADERS began and CONTINUATION frames complete (RFC 9113 §4.3). */
+/** Reassembles a field block from a HEADERS frame and its CONTINUATION frames (RFC 9113 §4.3). */
 export class FieldBlock {
   readonly streamId: number
   readonly endsStream: boolean
@@ -22,22 +25,22 @@ export class FieldBlock {
     this.endsStream = (headers.flags & Flag.endStream) !== 0
   }
 
-  /** Whether it exceeds its bound, so that its bytes are counted and not kept. */
+  /** Whether the block exceeds `bytesMax`. From then on, bytes are counted but not stored. */
   get isTooLarge(): boolean {
     return this.length > this.bytesMax
   }
 
-  /** Whether it is longer than any accident makes a head. */
+  /** Whether the block is too large to be an accident. */
   get isEndless(): boolean {
     return this.length > ENDLESS_FACTOR * this.bytesMax
   }
 
-  /** Whether it has far more frames than its bytes need. */
+  /** Whether the block uses far more frames than its size requires. */
   get isShredded(): boolean {
     return this.frameCount > FREE_FRAMES + this.length / BYTES_PER_FRAME
   }
 
-  /** Copies the fragment, because a view would keep its whole read alive. */
+  /** Copies the fragment, because a view would retain the whole read buffer. */
   add(fragment: Uint8Array): void {
     this.frameCount += 1
     this.length += fragment.length

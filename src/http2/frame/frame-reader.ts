@@ -22,7 +22,7 @@ interface Shape {
 const PRIORITY_BYTES = 5
 const anyLength = (): boolean => true
 
-/** The shape of each frame type, by its number (RFC 9113 §6). */
+/** The constraints for each frame type, indexed by type code (RFC 9113 §6). */
 const SHAPES: readonly Shape[] = [
   { name: 'DATA', scope: 'stream', fits: anyLength },
   { name: 'HEADERS', scope: 'stream', fits: anyLength },
@@ -37,12 +37,12 @@ const SHAPES: readonly Shape[] = [
 ]
 
 /**
- * A push parser: bytes in, split anywhere; whole frames of the right shape out.
+ * A push parser that accepts bytes split anywhere and yields complete, validated frames.
  *
  *     preface ──▶ header ──▶ payload ──▶ Frame
  *                    ▲──────────╯
  *
- * A payload is a view of the pushed bytes. Only one that is split between pushes is copied.
+ * Payloads are views into the pushed bytes. A payload is copied only if it spans several pushes.
  */
 export class FrameReader {
   private chunk: Uint8Array = NO_BYTES
@@ -50,7 +50,7 @@ export class FrameReader {
   private prefaceAt: number
   private readonly header = new Uint8Array(HEADER_BYTES)
   private headerAt = 0
-  /** A payload that is split, and the number of its bytes that have arrived. */
+  /** The buffer for a payload that spans several pushes, and how much of it has been filled. */
   private split: Uint8Array | undefined
   private splitAt = 0
 
@@ -58,19 +58,19 @@ export class FrameReader {
     this.prefaceAt = expectsPreface ? 0 : PREFACE.length
   }
 
-  /** The stream of a HEADERS frame whose payload has not arrived in full. */
+  /** The stream ID of a HEADERS frame whose payload is still incomplete. */
   get incompleteHeadersId(): number | undefined {
     const isHeaders = this.headerAt === HEADER_BYTES && this.header[3] === FrameType.headers
     return isHeaders ? readUint31(this.header, 5) : undefined
   }
 
-  /** Call `next` until it returns undefined, or `takeRest`, before the next push. */
+  /** Before pushing again, call `next` until it returns undefined, or call `takeRest`. */
   push(chunk: Uint8Array): void {
     this.chunk = chunk
     this.at = 0
   }
 
-  /** The next frame; undefined if it needs more bytes. A violation is the last result. */
+  /** Returns the next frame, or undefined if more bytes are needed. A Violation is terminal. */
   next(): Frame | Violation | undefined {
     const { chunk, header } = this
     while (this.prefaceAt < PREFACE.length && this.at < chunk.length) {
@@ -92,7 +92,7 @@ export class FrameReader {
     return frameOf(header, payload)
   }
 
-  /** Gives back the bytes that `next` has not read. */
+  /** Returns and releases the bytes that `next` has not consumed. */
   takeRest(): Uint8Array {
     const rest = this.at < this.chunk.length ? this.chunk.subarray(this.at) : NO_BYTES
     this.push(NO_BYTES)
@@ -114,7 +114,9 @@ export class FrameReader {
     return split
   }
 
-  /** An idle connection must not keep its last read alive. */
+  /**
+   * Releases the consumed chunk, so that an idle connection does not retain its last read buffer.
+   */
   private starve(): undefined {
     this.push(NO_BYTES)
     return undefined
@@ -142,7 +144,7 @@ function frameOf(header: Uint8Array, whole: Uint8Array): Frame | Violation {
   if (start > length) return new Violation(ErrorCode.frameSize, 'a frame too short for its flags')
   const end = length - (padAt === 0 ? 0 : (whole[0] as number))
   if (end < start) return new Violation(ErrorCode.protocol, 'more padding than payload')
-  // Priorities are ignored (§5.3.2), but this one is invalid (RFC 7540 §5.3.1).
+  // Priorities are ignored (§5.3.2), but a self-dependency is invalid (RFC 7540 §5.3.1).
   if (hasPriority && readUint31(whole, padAt) === streamId) {
     return new Violation(ErrorCode.protocol, `stream ${streamId} depends on itself`)
   }

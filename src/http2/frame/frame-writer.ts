@@ -3,21 +3,21 @@ import { Flag, FrameType, HEADER_BYTES, NO_BYTES, PAYLOAD_BYTES_MAX, writeUint32
 /** The transport of a connection. */
 export interface Output {
   /**
-   * Takes the next bytes for the peer. They never change, so they may be kept until the end of the
-   * turn and written together. The only call allowed from here is `setCongested(true)`.
+   * Accepts bytes for the peer. They are immutable, so they can be batched until the end of the
+   * event-loop iteration. The only call allowed from inside `write` is `setCongested(true)`.
    */
   write(bytes: Uint8Array): void
 }
 
-/** Frame headers are cut from buffers of this size, which costs less than a buffer for each. */
+/** Frame headers are allocated from slabs of this size, which is cheaper than one buffer each. */
 const SLAB_BYTES = 1_024
 
-/** A frame that waits for the transport takes about this much, besides its payload. */
+/** Approximate memory overhead of a queued frame, excluding its payload. */
 const FRAME_MEMORY_BYTES = 256
 
 /** Writes frames (RFC 9113 §6). No payload is copied. */
 export class FrameWriter {
-  /** The memory of all frames so far that flow control does not hold back: all but DATA. */
+  /** Cumulative memory of all frames written that flow control does not limit (all except DATA). */
   controlBytes = 0
   private output: Output | undefined
   private slab = NO_BYTES
@@ -62,7 +62,7 @@ export class FrameWriter {
     this.frame(FrameType.settings, Flag.ack, 0, NO_BYTES)
   }
 
-  /** The payload is given as two numbers, so that an acknowledgement keeps no read alive. */
+  /** Takes the payload as two numbers, so that an ACK does not retain the read buffer. */
   ping(high: number, low: number, isAck: boolean): void {
     this.frame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.words(high, low))
   }

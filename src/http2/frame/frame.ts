@@ -5,13 +5,13 @@
  */
 export const HEADER_BYTES = 9
 
-/** The largest payload in both directions: the least that a peer may ask for (§4.2). */
+/** Maximum payload size in both directions: the lowest limit that a peer may advertise (§4.2). */
 export const PAYLOAD_BYTES_MAX = 16_384
 
 /** The largest stream id, and the largest window. */
 export const UINT31_MAX = 0x7f_ff_ff_ff
 
-/** The first bytes of a client (§3.4). */
+/** The client connection preface (§3.4). */
 export const PREFACE = Uint8Array.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', (c) => c.charCodeAt(0))
 
 export const NO_BYTES = new Uint8Array(0)
@@ -32,7 +32,7 @@ export const FrameType = {
 
 export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const
 
-/** The codes of RST_STREAM and GOAWAY (§7). A peer may send any other number. */
+/** Error codes for RST_STREAM and GOAWAY (§7). A peer may also send unknown codes. */
 export const ErrorCode = {
   none: 0,
   protocol: 1,
@@ -54,13 +54,13 @@ export interface Frame {
   readonly type: number
   readonly flags: number
   readonly streamId: number
-  /** The length on the wire, which flow control counts. */
+  /** The payload length on the wire, which is what flow control counts. */
   readonly length: number
   /** The payload without padding and priority. */
   readonly payload: Uint8Array
 }
 
-/** A connection error (§5.4.1): the rule that the peer broke, and the code of the GOAWAY. */
+/** A connection error (§5.4.1): the rule that the peer violated, and the GOAWAY error code. */
 export class Violation {
   readonly code: number
   readonly rule: string

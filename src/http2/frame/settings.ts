@@ -21,22 +21,22 @@ export const Setting = {
 
 export const SETTING_BYTES = 6
 
-/** Every window begins with this size, unless a setting says otherwise (§6.9.2). */
+/** The initial window size, unless overridden by SETTINGS (§6.9.2). */
 export const DEFAULT_WINDOW_BYTES = 65_535
 
-/** The size of HPACK's table in both directions: the default, and the most that is used. */
+/** The HPACK table size in both directions. This is the protocol default and also our maximum. */
 export const TABLE_BYTES = 4_096
 
 const FRAME_SIZE_MAX = 0xff_ff_ff
 
-/** The settings of the peer that concern this side. */
+/** The peer's settings that affect this side. */
 export interface PeerSettings {
   readonly tableBytes: number
-  /** The lowest `tableBytes` of the last frame, which HPACK must pass through (RFC 7541 §4.2). */
+  /** The lowest table size in the last SETTINGS frame, which HPACK must signal (RFC 7541 §4.2). */
   readonly lowestTableBytes: number
   readonly streamsMax: number
   readonly windowBytes: number
-  /** Advice only: the peer may refuse a larger head. */
+  /** Advisory only: the peer may reject a larger head. */
   readonly headBytesMax: number
   readonly takesExtendedConnect: boolean
 }
@@ -50,7 +50,7 @@ export const DEFAULT_SETTINGS: PeerSettings = {
   takesExtendedConnect: false,
 }
 
-/** The payload of a SETTINGS frame. */
+/** Encodes the payload of a SETTINGS frame. */
 export function encodeSettings(settings: readonly (readonly [number, number])[]): Uint8Array {
   const payload = new Uint8Array(settings.length * SETTING_BYTES)
   for (const [index, [id, value]] of settings.entries()) {
@@ -60,7 +60,7 @@ export function encodeSettings(settings: readonly (readonly [number, number])[])
   return payload
 }
 
-/** The settings after a SETTINGS frame with this payload. Unknown ones are ignored. */
+/** Returns `before` updated with a SETTINGS frame's payload. Unknown settings are ignored. */
 export function changedSettings(
   before: PeerSettings,
   payload: Uint8Array,

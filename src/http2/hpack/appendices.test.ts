@@ -16,13 +16,13 @@ const hex = (...rows: string[]) =>
   Uint8Array.from(Buffer.from(rows.join('').replaceAll(' ', ''), 'hex'))
 const digest = (words: string[]) => createHash('sha256').update(words.join(' ')).digest('hex')
 
-test('HPACK: the static table is that of Appendix A', () => {
+test('HPACK: the static table matches Appendix A', () => {
   expect(digest(STATIC_TABLE.flatMap(({ name, value }) => [name, value]))).toBe(
     '3bfd040481efb6ca90b7e892005db1f1880aa6784626fdd745ec4626a2130e68',
   )
 })
 
-test('HPACK: the Huffman code is that of Appendix B', () => {
+test('HPACK: the Huffman code matches Appendix B', () => {
   expect(digest([...CODES].map((code, at) => `${code.toString(16)}/${CODE_BITS[at]}`))).toBe(
     '16f1d57f122b3befd3dd8384643c62296f61f5efa136b710eff7370c3bc9ceba',
   )
@@ -32,7 +32,7 @@ test.each([
   ['C.1.1', 10, 0x1f, '0a'],
   ['C.1.2', 1337, 0x1f, '1f9a0a'],
   ['C.1.3', 42, 0xff, '2a'],
-])('HPACK: the integer of %s is written and read', (_, value, prefixMask, bytes) => {
+])('HPACK: encodes and decodes the integer in example %s', (_, value, prefixMask, bytes) => {
   const writer = new BlockWriter(6)
   writer.integer({ pattern: 0, prefixMask }, value)
   expect(writer.finish()).toEqual(hex(bytes))
@@ -152,7 +152,7 @@ test.each([
   ['C.4', 4096, HUFFMAN_REQUESTS, REQUESTS, REQUESTS_TABLE],
   ['C.5', 256, PLAIN_RESPONSES, RESPONSES, RESPONSES_TABLE],
   ['C.6', 256, HUFFMAN_RESPONSES, RESPONSES, RESPONSES_TABLE],
-])('HeaderDecoder: %s gives its lists and its table', (_, tableBytes, blocks, lists, table) => {
+])('HeaderDecoder: example %s produces the expected header lists and table', (_, tableBytes, blocks, lists, table) => {
   const decoder = new HeaderDecoder(tableBytes)
   const decode = (block: Uint8Array) => decoder.decode(block, LIMITS)
   expect(blocks.map(decode)).toEqual(lists.map((fields) => ({ kind: 'fields', fields })))
@@ -161,7 +161,7 @@ test.each([
   expect(decode(Uint8Array.of(0xbe + table.length)).kind).toBe('broken')
 })
 
-test('HeaderEncoder: the requests of C.4 give its bytes', () => {
+test('HeaderEncoder: the requests in example C.4 encode to the expected bytes', () => {
   const encoder = new HeaderEncoder()
   expect(REQUESTS.map((fields) => encoder.encode(fields))).toEqual(HUFFMAN_REQUESTS)
 })

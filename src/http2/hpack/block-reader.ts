@@ -2,16 +2,16 @@ import { BAD_PADDING, decodedBytesMax, decodeHuffman, HOLDS_EOS } from './huffma
 import { latin1 } from './latin1.ts'
 import { HUFFMAN_STRING, type Representation, startsAs } from './representation.ts'
 
-/** RFC 7541 §5.1 demands limits on integers. These admit every value of a setting. */
+/** RFC 7541 §5.1 requires limits on integers. These limits fit any SETTINGS value. */
 const INTEGER_MAX = 0xff_ff_ff_ff
 const CONTINUATION_BYTES_MAX = 5
 
-/** Holds a decoded string until it is text. All readers share it, since no read is interrupted. */
+/** Scratch buffer for Huffman decoding. All readers can share it, since reads are synchronous. */
 const SCRATCH = new Uint8Array(16_384)
 
 /**
- * Reads the integers and strings of one block (RFC 7541 §5). The first error ends the block: it
- * stays in `error`, and what is read from then on means nothing.
+ * Reads the integers and strings of one header block (RFC 7541 §5). The first error is stored in
+ * `error` and ends the block; values read after that are meaningless.
  */
 export class BlockReader {
   readonly #block: Uint8Array
@@ -53,7 +53,10 @@ export class BlockReader {
     return 0
   }
 
-  /** §5.2. A string of more than `bytesMax` is checked and skipped, and gives `undefined`. */
+  /**
+   * Reads a string (§5.2). One longer than `bytesMax` is validated and skipped, returning
+   * undefined.
+   */
   string(bytesMax: number): string | undefined {
     const isHuffman = this.isAt(HUFFMAN_STRING)
     const length = this.integer(HUFFMAN_STRING)

@@ -2,10 +2,13 @@ import { assert } from '../../std/assert.ts'
 import { CODE_BITS, CODES } from './huffman-code.ts'
 import { HUFFMAN_STRING, PLAIN_STRING, type Representation } from './representation.ts'
 
-/** The most bytes of an integer of 32 bits. */
+/** Maximum encoded size of a 32-bit integer. */
 export const INTEGER_BYTES_MAX = 6
 
-/** Holds a block until it is finished. All writers share it, since no block is interrupted. */
+/**
+ * Scratch buffer for the block being written. All writers can share it, since encoding is
+ * synchronous.
+ */
 const SCRATCH = new Uint8Array(16_384)
 
 /** Writes the integers and strings of one block (RFC 7541 §5). */
@@ -13,7 +16,7 @@ export class BlockWriter {
   readonly #bytes: Uint8Array
   #at = 0
 
-  /** A string needs at most its length and one integer of `bytesMax`. */
+  /** `bytesMax` must allow for each string's length plus one encoded integer. */
   constructor(bytesMax: number) {
     this.#bytes = bytesMax > SCRATCH.length ? new Uint8Array(bytesMax) : SCRATCH
   }
@@ -27,7 +30,7 @@ export class BlockWriter {
     this.#bytes[this.#at++] = rest
   }
 
-  /** §5.2. The Huffman code is used if it makes the string shorter. */
+  /** Writes a string (§5.2), Huffman-encoded if that is shorter. */
   string(text: string): void {
     const codedBytes = huffmanBytes(text)
     if (codedBytes < text.length) {
@@ -50,16 +53,16 @@ export class BlockWriter {
     this.#at += text.length
   }
 
-  /** The block, in memory of its own. */
+  /** Returns a copy of the encoded block. */
   finish(): Uint8Array {
-    assert(this.#at <= this.#bytes.length, 'a header block exceeds its room')
+    assert(this.#at <= this.#bytes.length, 'the header block overflowed its buffer')
     return this.#bytes.slice(0, this.#at)
   }
 
   #writeHuffman(text: string): void {
     const bytes = this.#bytes
     let end = this.#at
-    // The low `pendingBits` of `pending` are not written yet: at most 7 between two symbols.
+    // The low `pendingBits` bits of `pending` are unwritten. At most 7 remain after each symbol.
     let pending = 0
     let pendingBits = 0
     for (let at = 0; at < text.length; at++) {
@@ -67,7 +70,7 @@ export class BlockWriter {
       const code = CODES[symbol] as number
       let bits = CODE_BITS[symbol] as number
       if (bits > 24) {
-        // A longer code would push pending bits out of the 32, so one byte of it goes first.
+        // A code this long could overflow the 32-bit accumulator, so emit one byte of it first.
         bits -= 8
         pending = (pending << 8) | (code >> bits)
         bytes[end++] = pending >> pendingBits
@@ -96,7 +99,10 @@ function huffmanBytes(text: string): number {
   return (bits + 7) >>> 3
 }
 
-/** Takes all codes of a string, joined by OR. Cut to a byte, U+010A would become a line feed. */
+/**
+ * `allCodes` is the bitwise OR of a string's character codes. Without this check, U+010A would be
+ * truncated to a line feed.
+ */
 function assertLatin1(allCodes: number): void {
   assert(allCodes <= 0xff, 'a header field is not latin1')
 }

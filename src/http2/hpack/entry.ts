@@ -2,11 +2,11 @@
 export interface Entry {
   readonly name: string
   readonly value: string
-  /** Its size in a table (RFC 7541 §4.1), and in a list of fields (RFC 9113 §6.5.2). */
+  /** The field's size as counted in a table (RFC 7541 §4.1) or header list (RFC 9113 §6.5.2). */
   readonly bytes: number
 }
 
-/** What a field counts beyond its name and its value. */
+/** Per-field overhead, added to the length of the name and value. */
 export const ENTRY_OVERHEAD_BYTES = 32
 
 export function entryOf(name: string, value: string): Entry {

@@ -39,12 +39,12 @@ const ERRORS = [
   ['§6.3 a size beyond the setting', '3fe21f', 'a table size of 4097 exceeds the limit of 4096'],
 ]
 
-test.each(ERRORS)('HeaderDecoder: %s is broken, also beyond a limit', (_, block, reason) => {
+test.each(ERRORS)('HeaderDecoder: %s is a compression error, even after a limit is exceeded', (_, block, reason) => {
   expect(decoding()(block)).toEqual({ kind: 'broken', reason })
   expect(decoding()(block, { listBytesMax: 0 })).toEqual({ kind: 'broken', reason })
 })
 
-test('HeaderDecoder: every block behind a broken one is broken', () => {
+test('HeaderDecoder: all blocks after a compression error fail too', () => {
   const decode = decoding()
   const first = decode('80')
   expect(decode('82')).toEqual(first)
@@ -63,12 +63,12 @@ test.each([
   expect(decoding()(block)).toEqual(list(...fields))
 })
 
-test('HeaderDecoder: a full table keeps its entries, and one byte less evicts the oldest', () => {
+test('HeaderDecoder: an exactly full table keeps its entries, and one that is a byte smaller evicts the oldest', () => {
   expect(decoding(68)(`${ADD_AB} ${ADD_CD} bf`)).toEqual(list('a', 'b', 'c', 'd', 'a', 'b'))
   expect(decoding(67)(`${ADD_AB} ${ADD_CD} bf`).kind).toBe('broken')
 })
 
-test('HeaderDecoder: a size update evicts (§4.3)', () => {
+test('HeaderDecoder: a size update evicts entries (§4.3)', () => {
   const decode = decoding()
   decode(`${ADD_AB} ${ADD_CD}`)
   expect(decode('3f03 3fe11f be')).toEqual(list('c', 'd'))
@@ -94,7 +94,7 @@ test.each([
   ['plain', '82 00 0161 0162', 76],
   ['Huffman', '82 01 84 18c631ff', 89],
 ])(
-  'HeaderDecoder: a list may reach its limits, with a last field that is %s',
+  'HeaderDecoder: accepts a list exactly at its limits when the last field is %s',
   (_, block, bytes) => {
     expect(decoding()(block, { listBytesMax: bytes, fieldsMax: 2 }).kind).toBe('fields')
     expect(decoding()(block, { listBytesMax: bytes - 1 })).toEqual(TOO_LARGE)
@@ -102,13 +102,13 @@ test.each([
   },
 )
 
-test('HeaderDecoder: the table stays in step beyond a limit', () => {
+test('HeaderDecoder: the table stays in sync after a limit is exceeded', () => {
   const decode = decoding()
   expect(decode(`82 ${ADD_AB} 00 0178 0178 ${ADD_CD}`, { fieldsMax: 1 })).toEqual(TOO_LARGE)
   expect(decode('be bf')).toEqual(list('c', 'd', 'a', 'b'))
 })
 
-test('HeaderDecoder: builds no strings for an expanding block beyond a limit', () => {
+test('HeaderDecoder: allocates no strings for an HPACK bomb that exceeds a limit', () => {
   const decoder = new HeaderDecoder(4096)
   decoder.decode(new HeaderEncoder().encode(['a', 'b'.repeat(3000)]), LIMITS)
   const literals = new HeaderEncoder().encode(['etag', 'a'.repeat(9000), 'etag', '~'.repeat(9000)])

@@ -4,23 +4,23 @@ import { HeaderTable } from './header-table.ts'
 import { INCREMENTAL, INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
 
 export type Decoded =
-  /** Names and values in turn, as latin1, in the order of the block. Nothing is validated. */
+  /** Alternating names and values as latin1, in block order. They are not validated. */
   | { kind: 'fields'; fields: string[] }
-  /** The list exceeds a limit. The table is in step, so the connection can go on. */
+  /** The list exceeds a limit. The table is still in sync, so the connection remains usable. */
   | { kind: 'too-large' }
-  /** A COMPRESSION_ERROR (RFC 9113 §4.3). The table is lost, so every later block is broken too. */
+  /** A COMPRESSION_ERROR (RFC 9113 §4.3). The table is corrupt, so all later blocks fail too. */
   | { kind: 'broken'; reason: string }
 
 export interface ListLimits {
-  /** Names and values, and 32 bytes for each field (RFC 9113 §6.5.2). */
+  /** Maximum total size of names and values, plus 32 bytes per field (RFC 9113 §6.5.2). */
   readonly listBytesMax: number
   readonly fieldsMax: number
 }
 
 /**
- * Decodes the header blocks that one peer sends, whole and in their order (RFC 7541 §3). The cost
- * is linear in the block: a field from a table shares its strings, and beyond a limit only the
- * strings that enter the table are built.
+ * Decodes one peer's header blocks, which must be complete and in order (RFC 7541 §3). The cost is
+ * linear in the block size: indexed fields share the table's strings, and once a limit is exceeded,
+ * only strings that enter the table are allocated.
  */
 export class HeaderDecoder {
   readonly #tableBytesMax: number
@@ -28,8 +28,8 @@ export class HeaderDecoder {
   #error: string | undefined
 
   /**
-   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE, and holds from the first block. A peer may
-   * use 4,096 bytes until it has read that setting, so a connection cannot start with less.
+   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE and applies from the first block. A peer may
+   * use 4,096 bytes until it has received that setting, so a connection cannot start with less.
    */
   constructor(tableBytesMax: number) {
     this.#tableBytesMax = tableBytesMax
@@ -53,7 +53,7 @@ export class HeaderDecoder {
     else reader.fail(`a table size of ${bytes} exceeds the limit of ${this.#tableBytesMax}`)
   }
 
-  /** Reads to the end of the block. A list beyond a limit gives `undefined`. */
+  /** Reads to the end of the block. Returns undefined if the list exceeds a limit. */
   #readList(reader: BlockReader, { listBytesMax, fieldsMax }: ListLimits): string[] | undefined {
     const fields: string[] = []
     let roomBytes = listBytesMax
@@ -70,7 +70,10 @@ export class HeaderDecoder {
     return fields
   }
 
-  /** §3.2. A literal that fits neither in `roomBytes` nor in the table gives `undefined`. */
+  /**
+   * Reads a field (§3.2). Returns undefined for a literal that fits neither `remainingBytes` nor
+   * the table.
+   */
   #readField(reader: BlockReader, roomBytes: number): Entry | undefined {
     if (reader.isAt(INDEXED)) return this.#lookUp(reader, reader.integer(INDEXED))
     if (reader.isAt(INCREMENTAL)) {
@@ -88,7 +91,7 @@ export class HeaderDecoder {
     return this.#readLiteral(reader, reader.integer(NOT_INDEXED), roomBytes)
   }
 
-  /** §6.2. A field of more than `bytesMax` is skipped. */
+  /** Reads a literal field (§6.2), skipping it if it is larger than `bytesMax`. */
   #readLiteral(reader: BlockReader, nameIndex: number, bytesMax: number): Entry | undefined {
     const textBytesMax = bytesMax - ENTRY_OVERHEAD_BYTES
     const name =

@@ -34,7 +34,7 @@ test.each([
   ['content-length', 3],
   ['x-request-id', 36],
   ['a', 3040],
-])('HeaderEncoder: %s with %d bytes stays out of the table', (name, bytes) => {
+])('HeaderEncoder: %s with a %d-byte value is not added to the table', (name, bytes) => {
   const [first, second] = twice(name, '1'.repeat(bytes))
   expect(first).toMatch(/^0/)
   expect(second).toBe(first)
@@ -44,18 +44,18 @@ test.each([
   ['cookie', 20],
   ['user-agent', 100],
   ['a', 3039],
-])('HeaderEncoder: %s with %d bytes takes one byte the second time', (name, bytes) => {
+])('HeaderEncoder: %s with a %d-byte value encodes to one byte the second time', (name, bytes) => {
   expect(twice(name, '1'.repeat(bytes))[1]).toBe('be')
 })
 
-test('HeaderEncoder: a field of the static table takes one byte', () => {
+test('HeaderEncoder: a static table field encodes to one byte', () => {
   for (const [at, { name, value }] of STATIC_TABLE.entries()) {
     if (/authorization|cookie/.test(name)) continue
     expect([...new HeaderEncoder().encode([name, value])]).toEqual([0x81 + at])
   }
 })
 
-test('HeaderEncoder: a new value takes its name from the dynamic table', () => {
+test('HeaderEncoder: a new value references its name in the dynamic table', () => {
   expect(hexOf(new HeaderEncoder().encode(['a', 'b', 'a', 'c']))).toBe('40016101627e0163')
 })
 
@@ -73,14 +73,14 @@ test.each([
   expect(hexOf(encoder.encode([':method', 'GET']))).toBe('82')
 })
 
-test('HeaderEncoder: a block keeps its bytes when the next is written', () => {
+test('HeaderEncoder: encoding a block does not overwrite the previous one', () => {
   const encoder = new HeaderEncoder()
   const first = encoder.encode([':method', 'GET'])
   encoder.encode([':method', 'POST'])
   expect(hexOf(first)).toBe('82')
 })
 
-test('HeaderEncoder: misuse asserts', () => {
+test('HeaderEncoder: throws on invalid arguments', () => {
   expect(() => new HeaderEncoder().encode(['a'])).toThrow(AssertionError)
   expect(() => new HeaderEncoder().encode(['a', '\u010A'])).toThrow(AssertionError)
   expect(() => new HeaderEncoder().encode(['cookie', '\u010A'])).toThrow(AssertionError)
@@ -93,7 +93,7 @@ function expectRoundTrip(fields: string[]) {
   return block
 }
 
-test('HPACK: every byte survives the Huffman code at every bit offset', () => {
+test('HPACK: every byte round-trips through Huffman coding at every bit offset', () => {
   for (let byte = 0; byte < 256; byte++) {
     for (let offset = 0; offset < 8; offset++) {
       const value = 'a'.repeat(20 + offset) + String.fromCharCode(byte, byte)
@@ -103,7 +103,7 @@ test('HPACK: every byte survives the Huffman code at every bit offset', () => {
 })
 
 test.each([126, 127, 255, 4096, 4097, 16_384, 16_385, 300_000])(
-  'HPACK: strings of %d bytes survive, coded and plain',
+  'HPACK: strings of %d bytes round-trip, with and without Huffman coding',
   (bytes) => {
     expect(expectRoundTrip(['a', 'a'.repeat(bytes)]).length).toBeLessThan(bytes)
     expect(expectRoundTrip(['a', '\u00FF'.repeat(bytes)]).length).toBeGreaterThan(bytes)
@@ -122,7 +122,7 @@ const step = fc.record({
   fieldsMax: fc.nat(60),
 })
 
-test('HPACK: lists survive changing table sizes and refused lists', () => {
+test('HPACK: header lists round-trip across table size changes and rejected lists', () => {
   fc.assert(
     fc.property(fc.array(step), (steps) => {
       const encoder = new HeaderEncoder()

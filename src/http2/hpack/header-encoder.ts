@@ -6,10 +6,10 @@ import { indexingOf } from './indexing.ts'
 import { INCREMENTAL, INDEXED, NEVER_INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
 import { staticIndexOf } from './static-table.ts'
 
-/** The size of a table at the start (RFC 9113 §6.5.2). Ours never grows beyond it. */
+/** The initial table size (RFC 9113 §6.5.2). The encoder's table never grows beyond it. */
 const TABLE_BYTES_MAX = 4_096
 
-/** A larger share of the table for one field would evict nearly all others. */
+/** The largest fraction of the table that one field may use. More would evict nearly everything. */
 const ENTRY_SHARE_MAX = 0.75
 
 /**
@@ -18,19 +18,19 @@ const ENTRY_SHARE_MAX = 0.75
  */
 export class HeaderEncoder {
   readonly #table = new HeaderTable(TABLE_BYTES_MAX)
-  /** The size of the table from the next block on. */
+  /** The table size that takes effect with the next block. */
   #nextBytes = TABLE_BYTES_MAX
   /** The smallest size that was set since the last block, or TABLE_BYTES_MAX. */
   #smallestBytes = TABLE_BYTES_MAX
 
-  /** Takes each SETTINGS_HEADER_TABLE_SIZE of the peer, before it is acknowledged. */
+  /** Call for each SETTINGS_HEADER_TABLE_SIZE from the peer, before acknowledging it. */
   setTableBytesMax(bytes: number): void {
-    assert(Number.isInteger(bytes) && bytes >= 0, 'a table size is not a whole number')
+    assert(Number.isInteger(bytes) && bytes >= 0, 'the table size must be a non-negative integer')
     this.#nextBytes = Math.min(bytes, TABLE_BYTES_MAX)
     this.#smallestBytes = Math.min(this.#smallestBytes, this.#nextBytes)
   }
 
-  /** `fields` has names and values in turn, as latin1. The names are in lower case. */
+  /** `fields` holds alternating lowercase names and values, as latin1. */
   encode(fields: readonly string[]): Uint8Array {
     assert(fields.length % 2 === 0, 'a header field has no value')
     const writer = new BlockWriter(blockBytesMax(fields))
@@ -69,7 +69,8 @@ export class HeaderEncoder {
     const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
     writer.integer(representation, nameIndex)
     if (nameIndex === 0) writer.string(name)
-    // A credential is long, random and in every request: the code saves little and costs much.
+    // Credentials are long, random and sent with every request: Huffman costs much and saves
+    // little.
     if (representation === NEVER_INDEXED) writer.plainString(value)
     else writer.string(value)
     if (representation !== INCREMENTAL) return
@@ -77,14 +78,16 @@ export class HeaderEncoder {
   }
 }
 
-/** Room for two size updates, and for each string with its length and an index. */
+/**
+ * An upper bound on the encoded size: two size updates, plus each string with its length and index.
+ */
 function blockBytesMax(fields: readonly string[]): number {
   let bytes = 2 * INTEGER_BYTES_MAX
   for (const text of fields) bytes += text.length + 2 * INTEGER_BYTES_MAX
   return bytes
 }
 
-/** A copy that shares no memory. A slice of a head would keep the whole head alive. */
+/** Copies a string. A slice of a head would keep the whole head from being garbage-collected. */
 function copyOf(text: string): string {
   const codes: number[] = []
   for (let at = 0; at < text.length; at++) codes.push(text.charCodeAt(at))

@@ -4,13 +4,13 @@ import { STATIC_TABLE } from './static-table.ts'
 const FIRST_DYNAMIC_INDEX = STATIC_TABLE.length + 1
 
 /**
- * The static and the dynamic table under one range of indices (RFC 7541 §2.3, §4).
+ * The static and dynamic tables, combined into one index space (RFC 7541 §2.3, §4).
  *
  *     1 … 61    62 … 61 + count
  *     static    newest … oldest → evicted
  */
 export class HeaderTable {
-  /** The dynamic entries, oldest first from `#oldest`. Its length is a power of two. */
+  /** Ring buffer of dynamic entries, starting at `#oldest`. Its length is a power of two. */
   #ring: (Entry | undefined)[] = emptyRing(8)
   #oldest = 0
   #count = 0
@@ -58,7 +58,7 @@ export class HeaderTable {
     this.#evictDownTo(bytesMax)
   }
 
-  /** An entry that is larger than the table empties it, and is no error (§4.4). */
+  /** Adding an entry larger than the table empties the table; this is not an error (§4.4). */
   add(entry: Entry): void {
     this.#evictDownTo(this.#bytesMax - entry.bytes)
     if (entry.bytes > this.#bytesMax) return

@@ -1,4 +1,4 @@
-/** The symbol after the 256 bytes. Its first bits pad a string, and it never occurs whole. */
+/** The end-of-string symbol. Its leading bits are used as padding; it must never appear in full. */
 export const EOS = 256
 
 /** The length of each symbol's code (RFC 7541 Appendix B). */
@@ -16,8 +16,8 @@ export const CODE_BITS = Uint8Array.from([
 ])
 
 /**
- * The code of each symbol, in the low bits. The code is canonical, so the lengths determine it:
- * codes count up by length, and within one length by symbol.
+ * The Huffman code of each symbol, right-aligned. The code is canonical, so it can be derived from
+ * the lengths: codes are assigned in order of length, then symbol.
  */
 export const CODES = canonicalCodes()
 

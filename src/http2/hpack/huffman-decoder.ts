@@ -1,18 +1,19 @@
 import { CODE_BITS, CODES, EOS } from './huffman-code.ts'
 
-/** What `decodeHuffman` returns in place of a length (RFC 7541 §5.2). */
+/** Error values that `decodeHuffman` returns instead of a length (RFC 7541 §5.2). */
 export const HOLDS_EOS = -1
 export const BAD_PADDING = -2
 
 /**
- * A state is an inner node of the code's tree: the bits read since the last symbol. State 0 is the
- * root, and no bits lead out of the state after EOS.
+ * A decoder state is an internal node of the Huffman tree, representing the bits read since the
+ * last symbol. State 0 is the root, and AFTER_EOS is a terminal state.
  */
 const AFTER_EOS = 256
 const STATES = AFTER_EOS + 1
 
 /**
- * A step reads four bits. It ends at most one symbol, because the shortest code has five.
+ * The transition table. Each step consumes four bits and emits at most one symbol, because the
+ * shortest code has five bits.
  *
  *     STEPS[state << 4 | bits] = symbol << 16 | HAS_SYMBOL | next state << 4
  */
@@ -25,7 +26,7 @@ const MAY_END = new Uint8Array(STATES)
 
 fillTables()
 
-/** The most bytes that a string of this many coded bytes can have. */
+/** Returns the maximum decoded length of a Huffman string of `codedBytes` bytes. */
 export function decodedBytesMax(codedBytes: number): number {
   return Math.floor((codedBytes * 8) / 5)
 }

@@ -1,23 +1,23 @@
 import { INCREMENTAL, NEVER_INDEXED, NOT_INDEXED, type Representation } from './representation.ts'
 import { STATIC_TABLE } from './static-table.ts'
 
-/** How the encoder writes a field that no table holds. */
+/** How the encoder represents a field that is not in either table. */
 export interface Indexing {
-  /** The first index of the name in the static table, or 0. Its other values follow it. */
+  /** The first static table index with this name, or 0. Entries with the same name are adjacent. */
   readonly staticIndex: number
   readonly literal: Representation
 }
 
 /**
- * Whoever can add fields to a connection and see the size of its blocks can test guesses of a value
- * in the table (RFC 7541 §7.1). These names stay out of it.
+ * An attacker who can add fields to a connection and observe block sizes can test guesses of values
+ * in the dynamic table (RFC 7541 §7.1), so these fields are never indexed.
  */
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'x-piko-authorization', 'set-cookie']
 
-/** A shorter cookie could be guessed (§7.1.3). Longer ones are most of a browser's request. */
+/** Shorter cookies could be guessed (§7.1.3). Longer ones make up most of a browser request. */
 const INDEXED_COOKIE_BYTES_MIN = 20
 
-/** The values of these names would only evict entries that are used again. */
+/** Values of these fields rarely repeat, so indexing them would only evict useful entries. */
 const RARELY_REPEATED = [
   ':path',
   'age',

@@ -1,7 +1,7 @@
-/** The most arguments of one call: many more would overflow the stack. */
+/** Maximum arguments per `String.fromCharCode` call. Too many would overflow the stack. */
 const PIECE_BYTES = 4_096
 
-/** The text of a range of bytes, one character for each. */
+/** Decodes a byte range as latin1. */
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
   let text = ''
   for (let from = start; from < end; from += PIECE_BYTES) {

@@ -1,12 +1,13 @@
 /**
- * How a block writes a field or a size update (RFC 7541 §6). The high bits of the first byte are a
- * pattern, and an integer starts in the others. A literal with index 0 spells its name out.
+ * The wire representation of a field or table size update (RFC 7541 §6). The high bits of the first
+ * byte are a fixed pattern, and the remaining bits start an integer. In a literal, name index 0
+ * means that the name follows as a string.
  *
- *     1xxxxxxx  index of a field                               §6.1    INDEXED
- *     01xxxxxx  index of a name, value; enters the table       §6.2.1  INCREMENTAL
- *     001xxxxx  new maximum size of the table                  §6.3    SIZE_UPDATE
- *     0001xxxx  index of a name, value; enters no hop's table  §6.2.3  NEVER_INDEXED
- *     0000xxxx  index of a name, value                         §6.2.2  NOT_INDEXED
+ *     1xxxxxxx  field index                                §6.1    INDEXED
+ *     01xxxxxx  name index, value; added to the table      §6.2.1  INCREMENTAL
+ *     001xxxxx  new maximum table size                     §6.3    SIZE_UPDATE
+ *     0001xxxx  name index, value; no hop may index it     §6.2.3  NEVER_INDEXED
+ *     0000xxxx  name index, value; not added to the table  §6.2.2  NOT_INDEXED
  */
 export interface Representation {
   readonly pattern: number
@@ -20,7 +21,7 @@ export const SIZE_UPDATE: Representation = { pattern: 0x20, prefixMask: 0x1f }
 export const NEVER_INDEXED: Representation = { pattern: 0x10, prefixMask: 0x0f }
 export const NOT_INDEXED: Representation = { pattern: 0x00, prefixMask: 0x0f }
 
-/** The length of a string starts in the same way (§5.2). */
+/** String lengths use the same pattern-and-prefix encoding (§5.2). */
 export const HUFFMAN_STRING: Representation = { pattern: 0x80, prefixMask: 0x7f }
 export const PLAIN_STRING: Representation = { pattern: 0x00, prefixMask: 0x7f }
 

@@ -1,6 +1,6 @@
 import { type Entry, entryOf } from './entry.ts'
 
-/** The fields that both ends know from the start (RFC 7541 Appendix A). The first has index 1. */
+/** The HPACK static table (RFC 7541 Appendix A). Indices start at 1. */
 export const STATIC_TABLE: readonly Entry[] = [
   entryOf(':authority', ''),
   entryOf(':method', 'GET'),
@@ -65,7 +65,7 @@ export const STATIC_TABLE: readonly Entry[] = [
   entryOf('www-authenticate', ''),
 ]
 
-/** The index of a field, or 0. `nameIndex` is the first index of its name. */
+/** Returns the static index of a field, or 0. `nameIndex` is the first index with its name. */
 export function staticIndexOf(nameIndex: number, value: string): number {
   const { name } = STATIC_TABLE[nameIndex - 1] as Entry
   for (let at = nameIndex - 1; at < STATIC_TABLE.length; at++) {

@@ -17,43 +17,49 @@ import { type SenderHandler, type SenderHost, StreamSender } from './stream-send
 import { type ClosedState, STATES, type StreamEvent, type StreamState } from './stream-state.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
-/** The services that the streams of a connection share. */
+/** Connection-level state and callbacks shared by all streams. */
 export interface StreamHost extends SenderHost, WindowHost {
   readonly isServer: boolean
-  /** The first size of a stream's send window. */
+  /** The initial size of a stream's send window. */
   readonly peerWindowBytes: number
-  /** The time of the last call from the owner of the connection. */
+  /** The timestamp that the connection's owner passed in most recently. */
   readonly nowMs: number
-  /** Counts unconsumed bytes. More of them may evict any stream, also the caller. */
+  /**
+   * Adjusts the count of buffered bytes. An increase may evict any stream, including the caller.
+   */
   hold(byteCount: number): void
-  /** Removes a stream that has closed, before its handler hears of it. */
+  /** Removes a closed stream. Called before the stream's handler is notified. */
   forget(streamId: number, state: ClosedState): void
-  /** Called after the handler of a closed stream has heard of it. */
+  /** Called after a closed stream's handler has been notified. */
   forgotten(): void
 }
 
 const NO_FIELDS: Readonly<Fields> = []
 
-/** An owner that is behind gets so many payloads below this size one by one, and then joined. */
+/**
+ * While the consumer is lagging, at most this many payloads smaller than SMALL_BYTES are delivered
+ * individually. Further ones are coalesced.
+ */
 const SMALL_PIECES_MAX = 256
 const SMALL_BYTES = 256
 
 /**
- * A stream: its state, and the order of the parts of the peer's message (RFC 9113 §8.1).
+ * An HTTP/2 stream. Tracks the stream state and enforces the order of the parts of the peer's
+ * message (RFC 9113 §8.1).
  *
  *     1xx… ──▶ head ──▶ DATA… ──▶ trailers
  *
- * The methods for the peer's frames return the cause of a stream error, which the caller counts.
+ * The frame handlers return the cause of a stream error, if any, for the caller to count and raise.
  */
 export class Http2Stream implements Stream, SenderHandler, Holder {
   readonly id: number
   readonly sender: StreamSender
   state: StreamState = 'open'
   cause: Cause | undefined
-  /** Whether the peer's head has arrived; for a response, the final one. */
+  /** Whether the peer's head has arrived. A 1xx response does not count. */
   hasHead: boolean
   client = ''
-  /** Bytes that were received and not consumed. */
+  /** Bytes received but not yet consumed. */
   heldBytes = 0
   movedMs = 0
   private readonly host: StreamHost
@@ -62,14 +68,14 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   private readonly pieces = new SmallPieces(SMALL_BYTES, SMALL_PIECES_MAX)
   private handler: StreamHandler | undefined
   private hasSentHead: boolean
-  /** Whether the server has sent any head, so that it has begun to process the request. */
+  /** Whether the server has sent any head, which means that it started processing the request. */
   private isAnswered = false
-  /** Whether the rest of the peer's message is dropped. */
+  /** Whether the rest of the peer's message is being discarded. */
   private isFinished = false
   /** Whether a CONNECT has succeeded, so that only DATA may follow (§8.5). */
   private isTunnel = false
   private isReported = false
-  /** The bytes that the peer's body must still have, if that is known. */
+  /** The remaining body bytes expected from the peer, if the length is known. */
   private expectedBytes: number | undefined
 
   constructor(host: StreamHost, id: number, method: string, expectedBytes?: number) {
@@ -91,7 +97,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     return this.sender.queuedBytes
   }
 
-  /** Whether somebody takes care of what arrives. */
+  /** Whether incoming data has somewhere to go: a handler, or being discarded. */
   get isAttended(): boolean {
     return this.handler !== undefined || this.isFinished || this.isClosed
   }
@@ -102,8 +108,8 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
 
   respond({ status, fields }: ResponseHead, isLast: boolean): void {
     if (this.isClosed) return
-    assert(!this.hasSentHead, 'a server sends one final head')
-    assert(status >= 200 || (status !== 101 && !isLast), 'a final head follows a 1xx')
+    assert(!this.hasSentHead, 'the final response head was already sent')
+    assert(status >= 200 || (status !== 101 && !isLast), 'a 1xx must not be 101 or end the stream')
     this.hasSentHead = status >= 200
     this.isTunnel = this.opensTunnel(status)
     this.host.sendFields(this.id, withFields([':status', String(status)], fields), isLast)
@@ -112,13 +118,13 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
 
   write(bytes: Uint8Array): boolean {
     if (this.isClosed) return true
-    assert(this.hasSentHead && this.state !== 'localEnded', 'a body lies between head and end')
+    assert(this.hasSentHead && this.state !== 'localEnded', 'write() must come after the head and before end()')
     return this.sender.write(bytes)
   }
 
   end(trailers: Readonly<Fields> = NO_FIELDS, last: Uint8Array = NO_BYTES): void {
     if (this.isClosed) return
-    assert(this.hasSentHead && this.state !== 'localEnded', 'a message has one head and one end')
+    assert(this.hasSentHead && this.state !== 'localEnded', 'end() must be called once, after the head')
     this.sender.end(trailers, last)
   }
 
@@ -139,7 +145,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   consumed(byteCount: number): void {
     if (this.isFinished || this.cause !== undefined) return
     const { pieces } = this
-    assert(byteCount <= this.heldBytes - pieces.gatheredBytes, 'only received bytes are consumed')
+    assert(byteCount <= this.heldBytes - pieces.gatheredBytes, 'cannot consume more bytes than were delivered')
     this.heldBytes -= byteCount
     this.movedMs = this.host.nowMs
     this.host.hold(-byteCount)
@@ -157,7 +163,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     else if (this.isFinished) this.stopPeer()
   }
 
-  /** A field block after the one that opened the stream. */
+  /** Handles a field block on an already open stream: a response head or trailers. */
   peerFields(list: Fields, isLast: boolean): Cause | undefined {
     if (!this.hasHead) return this.peerResponse(list, isLast)
     if (this.isTunnel) return malformed('HEADERS in a tunnel')
@@ -197,13 +203,13 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
 
   peerReset(code: number): void {
     const cause: Cause = { kind: 'peer-reset', code, detail: `reset by the peer (${code})` }
-    // The bytes before a reset belong to the body, which may be whole by its length.
+    // Deliver data received before the reset: the body may be complete by its Content-Length.
     this.deliver(this.pieces.flush())
     const isRefusal = code === ErrorCode.refusedStream && !this.host.isServer
     this.close('peerReset', isRefusal ? this.unprocessed(cause) : cause)
   }
 
-  /** Closes a stream that the server's GOAWAY excludes. */
+  /** Closes a stream whose ID is above the last stream ID in the server's GOAWAY. */
   peerExcluded(cause: Cause): void {
     this.close('aborted', this.unprocessed(cause))
   }
@@ -214,14 +220,14 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     this.abort({ kind: 'held-too-much', code: ErrorCode.enhanceYourCalm, detail })
   }
 
-  /** Sends RST_STREAM, and closes. */
+  /** Sends RST_STREAM and closes the stream. */
   abort(cause: Cause): void {
     if (this.isClosed) return
     this.host.writer.reset(this.id, cause.code)
     this.close('aborted', cause)
   }
 
-  /** Closes without a frame. */
+  /** Closes the stream without sending a frame. */
   close(event: 'aborted' | 'peerReset', cause: Cause | undefined): void {
     if (this.isClosed) return this.report()
     this.cause = cause
@@ -257,7 +263,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     return this.method === 'CONNECT' && status >= 200 && status < 300
   }
 
-  /** A server that has begun its response cannot take that back. */
+  /** Marks `cause` as safe to retry, unless the server has already started responding. */
   private unprocessed(cause: Cause): Cause {
     return this.isAnswered ? cause : { ...cause, isUnprocessed: true }
   }
@@ -303,7 +309,10 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     this.state = state
   }
 
-  /** Until this call the stream stays in the set, so that the connection's end comes last. */
+  /**
+   * Notifies the handler of the close. The stream stays in the set until then, so that the
+   * connection's close event always comes last.
+   */
   private report(): void {
     if (this.isReported) return
     this.isReported = true

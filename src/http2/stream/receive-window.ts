@@ -1,31 +1,34 @@
 import { windowGrowth } from '../../std/window-growth.ts'
 import type { ConnectionConfig } from '../config.ts'
 
-/** The services that a window needs from its connection to fit its size. */
+/** What a receive window needs from its connection for auto-tuning. */
 export interface WindowHost {
   readonly config: ConnectionConfig
-  /** The round trip time of the link; 0 while it is unknown. */
+  /** The connection's RTT, or 0 while it is unknown. */
   readonly rttMs: number
   clockMs(): number
-  /** Asks for memory beyond the first window, or returns it if negative. False: there is none. */
+  /**
+   * Reserves memory for growth beyond the initial window, or releases it if `byteCount` is
+   * negative. Returns false if none is available.
+   */
   growWindow(byteCount: number): boolean
 }
 
 /**
- * The bytes that the peer may still send on a stream (RFC 9113 §6.9). It grows and shrinks by the
- * rule of tunnels.
+ * A stream's flow-control receive window (RFC 9113 §6.9). It is auto-tuned with the same algorithm
+ * as tunnel windows.
  *
  *     ├─────────────────────── sizeBytes ───────────────────────┤
- *     │ left: peer may send │ held: not consumed │ owed         │
+ *     │ availableBytes      │ buffered           │ pendingCredit │
  *              ▲ take ─────────▶ consume ───────────▶ │
- *              ╰──── WINDOW_UPDATE, once owed ≥ sizeBytes / 2
+ *              ╰──── WINDOW_UPDATE, once pendingCredit ≥ sizeBytes / 2
  */
 export class ReceiveWindow {
   private readonly host: WindowHost
   private sizeBytes: number
   private left: number
   private owed = 0
-  /** The bytes that were consumed since the update at `timedFromMs`. */
+  /** Bytes consumed in the current throughput sample, which started at `sampleStartMs`. */
   private timedBytes = 0
   private timedFromMs: number | undefined
 
@@ -35,7 +38,7 @@ export class ReceiveWindow {
     this.left = this.sizeBytes
   }
 
-  /** Counts the bytes of a frame. Returns false if they exceed the window. */
+  /** Deducts a frame's bytes from the window. Returns false if they exceed it. */
   take(byteCount: number): boolean {
     this.left -= byteCount
     return this.left >= 0
@@ -53,14 +56,14 @@ export class ReceiveWindow {
     return credit
   }
 
-  /** Returns the growth to the connection, when no more bytes can arrive. */
+  /** Releases the window's extra memory to the connection. Call when no more data can arrive. */
   release(): void {
     const { windowBytes } = this.host.config
     if (this.sizeBytes > windowBytes) this.host.growWindow(windowBytes - this.sizeBytes)
     this.sizeBytes = windowBytes
   }
 
-  /** Times a whole window, so that the pause of a reader that takes bursts is always included. */
+  /** Samples throughput over a full window, so that the pauses of a bursty reader are included. */
   private growthAfter(consumedBytes: number): number {
     const { host, sizeBytes, timedFromMs } = this
     const { windowBytes: bytesMin, windowBytesMax: bytesMax } = host.config

@@ -1,26 +1,26 @@
 import { DEFAULT_WINDOW_BYTES } from '../frame/settings.ts'
 
-/** A stream that has bytes to send, and credit for some. */
+/** A stream that has queued data and an open send window. */
 export interface Sender {
-  /** Sends one frame, and joins again if it can send more. */
+  /** Sends one frame, and enqueues itself again if it can send more. */
   takeTurn(): void
 }
 
 /**
- * Shares the connection's window and the transport among streams: one frame each, in turn. A stream
- * without credit of its own is not in the line, so it holds up no other.
+ * Schedules streams round-robin, one frame at a time, over the connection window and transport. A
+ * stream whose own window is exhausted is not queued, so it does not block the others.
  */
 export class SendScheduler {
-  /** The bytes that all streams together may still send (RFC 9113 §6.9). */
+  /** The remaining connection-level send window (RFC 9113 §6.9). */
   windowBytes = DEFAULT_WINDOW_BYTES
-  /** Whether the transport is full. */
+  /** Whether the transport is applying backpressure. */
   isCongested = false
-  /** The last time at which a frame of DATA left, or the full transport accepted bytes. */
+  /** When a DATA frame was last sent, or the congested transport last accepted bytes. */
   movedMs = Number.NEGATIVE_INFINITY
   private readonly line = new Set<Sender>()
   private isRunning = false
 
-  /** Whether a stream must wait for its turn. */
+  /** Whether a stream must queue instead of sending immediately. */
   get isBusy(): boolean {
     return this.isFull || this.line.size > 0
   }
@@ -37,11 +37,11 @@ export class SendScheduler {
     this.line.delete(sender)
   }
 
-  /** Serves the line until the window or the transport is full. */
+  /** Serves the queue until the window is exhausted or the transport is congested. */
   run(): void {
     if (this.isRunning || this.line.size === 0) return
     this.isRunning = true
-    // A loop over a Set includes members that are added meanwhile, at its end.
+    // Iterating over a Set also visits entries that are added during the loop.
     for (const sender of this.line) {
       if (this.isFull) break
       this.line.delete(sender)

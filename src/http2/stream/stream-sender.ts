@@ -7,7 +7,7 @@ import { NO_BYTES, PAYLOAD_BYTES_MAX, UINT31_MAX } from '../frame/frame.ts'
 import { withFields } from '../message.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
-/** The services that the senders of a connection share. */
+/** Connection-level state shared by all stream senders. */
 export interface SenderHost {
   readonly writer: FrameWriter
   readonly line: SendScheduler
@@ -23,20 +23,23 @@ export interface SenderHandler {
   sentEnd(): void
 }
 
-/** A frame that a window cuts below this size earns no WINDOW_UPDATE: the peer may be dribbling. */
+/**
+ * A frame that the window truncates below this size does not entitle the peer to a WINDOW_UPDATE,
+ * since the peer may be running a data dribble attack.
+ */
 const DRIBBLE_BYTES = 256
 
-/** The body that this side sends on a stream: its queue, its window and its end. */
+/** The sending half of a stream: its queue, send window and END_STREAM handling. */
 export class StreamSender implements Sender {
   private readonly host: SenderHost
   private readonly stream: SenderHandler
   private readonly queue = new ByteQueue()
-  /** Negative if the peer lowered its setting (RFC 9113 §6.9.2). */
+  /** Can go negative if the peer lowers SETTINGS_INITIAL_WINDOW_SIZE (RFC 9113 §6.9.2). */
   private windowBytes: number
-  /** Set once the message has ended here; empty without trailers. */
+  /** Set once `end` has been called. Empty if there are no trailers. */
   private trailers: Fields | undefined
   private needsDrain = false
-  /** The time at which bytes began to wait, or the last ones left. */
+  /** When data was first queued or last sent. */
   private movedMs = 0
 
   constructor(host: SenderHost, stream: SenderHandler, windowBytes: number) {
@@ -50,7 +53,7 @@ export class StreamSender implements Sender {
   }
 
   write(bytes: Uint8Array): boolean {
-    assert(this.trailers === undefined, 'no byte is written after the end')
+    assert(this.trailers === undefined, 'write() after end()')
     if (this.queuedBytes === 0 && bytes.length === 0) return true
     if (this.maySend(bytes)) {
       this.send(bytes, false)
@@ -62,7 +65,7 @@ export class StreamSender implements Sender {
   }
 
   end(trailers: Readonly<Fields>, last: Uint8Array): void {
-    assert(this.trailers === undefined, 'a message ends once')
+    assert(this.trailers === undefined, 'end() was called twice')
     this.trailers = withFields([], trailers)
     const hasTrailers = this.trailers.length > 0
     if (last.length > 0) {
@@ -73,21 +76,26 @@ export class StreamSender implements Sender {
     this.sendTrailers(this.trailers)
   }
 
-  /** Changes the window; the caller runs the line. Returns false if it overflows (§6.9.1). */
+  /**
+   * Adjusts the send window. Returns false on overflow (§6.9.1). The caller must run the scheduler.
+   */
   grant(byteCount: number): boolean {
     this.windowBytes += byteCount
     this.joinLine()
     return this.windowBytes <= UINT31_MAX
   }
 
-  /** For how long bytes have waited in vain. Waiting for a turn on a moving link does not count. */
+  /**
+   * How long queued data has made no progress. Waiting for other streams does not count, as long as
+   * the connection is making progress.
+   */
   stalledMs(nowMs: number): number {
     if (this.queuedBytes === 0) return 0
     const linkMs = this.windowBytes > 0 ? this.host.line.movedMs : this.movedMs
     return nowMs - Math.max(this.movedMs, linkMs)
   }
 
-  /** Drops the bytes that wait. */
+  /** Discards all queued data. */
   clear(): void {
     if (this.queuedBytes === 0) return
     this.queue.clear()
@@ -116,7 +124,7 @@ export class StreamSender implements Sender {
     return Math.min(this.windowBytes, this.host.line.windowBytes, PAYLOAD_BYTES_MAX)
   }
 
-  /** Whether the bytes are one frame that need not wait. */
+  /** Whether the bytes fit in one frame that can be sent immediately. */
   private maySend({ length }: Uint8Array): boolean {
     return this.queuedBytes === 0 && !this.host.line.isBusy && length <= this.roomBytes
   }
@@ -140,7 +148,7 @@ export class StreamSender implements Sender {
     host.writer.data(this.stream.id, bytes, isLast)
   }
 
-  /** Without trailers, the last DATA has ended the stream. */
+  /** Sends the trailers, if any. Otherwise the last DATA frame already carried END_STREAM. */
   private sendTrailers(trailers: Fields): void {
     if (trailers.length > 0) this.host.sendFields(this.stream.id, trailers, true)
     this.stream.sentEnd()

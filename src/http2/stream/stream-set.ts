@@ -12,11 +12,14 @@ import { SendScheduler } from './send-scheduler.ts'
 import { type ClosedState, ClosedStreams, type StreamState } from './stream-state.ts'
 
 export interface StreamSetHost extends Output {
-  /** The time on the clock of `nowMs`, for calls of a stream. Without it, the last `nowMs`. */
+  /**
+   * The current time on the same clock as `nowMs`, for calls made through a stream. Defaults to the
+   * most recent `nowMs`.
+   */
   clockMs?(): number
 }
 
-/** The streams of a connection, and all that they share. Without push, every id is odd. */
+/** A connection's streams and the state they share. Push is unsupported, so all IDs are odd. */
 export class StreamSet implements StreamHost, HolderSet {
   readonly config: ConnectionConfig
   readonly isServer: boolean
@@ -26,7 +29,7 @@ export class StreamSet implements StreamHost, HolderSet {
   peerSettings = DEFAULT_SETTINGS
   nowMs = 0
   rttMs = 0
-  /** The highest id that the client has used; higher ones are idle. */
+  /** The highest stream ID that the client has used. Higher IDs are idle. */
   lastId = -1
   heldBytes = 0
   private readonly host: StreamSetHost
@@ -63,7 +66,7 @@ export class StreamSet implements StreamHost, HolderSet {
     return this.streams.get(id)
   }
 
-  /** A copy, in the order of the ids. */
+  /** Returns a snapshot of the streams, sorted by ID. */
   members(): Http2Stream[] {
     return this.streams.members().sort((a, b) => a.id - b.id)
   }
@@ -80,13 +83,13 @@ export class StreamSet implements StreamHost, HolderSet {
     return stream
   }
 
-  /** Records an id that is closed without a stream, so that its further frames are ignored. */
+  /** Marks an ID as closed without creating a stream, so that later frames for it are ignored. */
   discard(id: number): void {
     this.lastId = Math.max(id, this.lastId)
     this.closed.add(id, 'resetLocally')
   }
 
-  /** Takes new settings of the peer. Returns false if a window overflows (RFC 9113 §6.9.2). */
+  /** Applies the peer's new settings. Returns false if a window overflows (RFC 9113 §6.9.2). */
   configure(settings: PeerSettings): boolean {
     const { tableBytes, windowBytes } = this.peerSettings
     this.peerSettings = settings
@@ -98,7 +101,7 @@ export class StreamSet implements StreamHost, HolderSet {
     return change === 0 || this.members().every(({ sender }) => sender.grant(change))
   }
 
-  /** Resets the streams whose bytes have waited for too long. */
+  /** Resets streams whose writes have stalled for longer than the timeout. */
   resetStalled(): void {
     const { writeStallTimeoutMs } = this.config
     if (writeStallTimeoutMs === 0 || this.size === 0) return

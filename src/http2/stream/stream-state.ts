@@ -1,6 +1,6 @@
 /**
- * The states of a stream (RFC 9113 §5.1), without those of push. The RFC's "closed" is split by its
- * cause, which decides what a late frame means.
+ * The stream states of RFC 9113 §5.1, excluding those for push. The RFC's "closed" state is split
+ * by cause, because the cause determines how a late frame is handled.
  *
  *     idle ──HEADERS──▶ open ───────sent END──▶ localEnded      RST sent:      resetLocally
  *                         │ peer END               │ peer END   RST received:  resetByPeer
@@ -11,30 +11,30 @@ export type StreamState = 'idle' | 'open' | 'localEnded' | 'peerEnded' | ClosedS
 export type ClosedState =
   | 'ended'
   | 'resetByPeer'
-  /** This side reset, refused or lost the stream. Frames may still be on their way. */
+  /** We reset, refused or lost the stream. The peer's frames may still be in flight. */
   | 'resetLocally'
-  /** The client never used the id, and has used a higher one (§5.1.1). */
+  /** The client skipped this ID by using a higher one (§5.1.1). */
   | 'skipped'
   /** Closed so long ago that the cause is no longer known. */
   | 'forgotten'
 
-/** The frames of the peer for a stream. */
+/** The frames that a peer can send on a stream. */
 export type FrameEvent = 'headers' | 'data' | 'windowUpdate' | 'reset'
 
-/** The changes of a stream's state. */
+/** The events that change a stream's state. */
 export type StreamEvent = 'peerEnd' | 'peerReset' | 'sentEnd' | 'aborted'
 
 export type Verdict =
   | 'take'
   | 'ignore'
-  /** A stream error STREAM_CLOSED. */
+  /** Raise a stream error of type STREAM_CLOSED. */
   | 'resetClosed'
-  /** A connection error STREAM_CLOSED. */
+  /** Raise a connection error of type STREAM_CLOSED. */
   | 'failClosed'
-  /** A connection error PROTOCOL_ERROR. */
+  /** Raise a connection error of type PROTOCOL_ERROR. */
   | 'fail'
 
-/** `never`: a defect in this code, which asserts. */
+/** `never` marks a transition that only a bug can cause. It fails an assertion. */
 type Row = Record<FrameEvent, Verdict> & Record<StreamEvent, StreamState | 'never'>
 
 const FINAL = { peerEnd: 'never', peerReset: 'never', sentEnd: 'never', aborted: 'never' } as const
@@ -47,7 +47,7 @@ const LIVE = {
 const CLOSED = { ...FINAL, windowUpdate: 'ignore', reset: 'ignore' } as const
 
 export const STATES = {
-  /** Only a server takes HEADERS here, and only with an odd id. */
+  /** Only a server accepts HEADERS on an idle stream, and only with an odd ID. */
   idle: { ...FINAL, headers: 'take', data: 'fail', windowUpdate: 'fail', reset: 'fail' },
   open: { ...LIVE, headers: 'take', data: 'take', peerEnd: 'peerEnded', sentEnd: 'localEnded' },
   localEnded: { ...LIVE, headers: 'take', data: 'take', peerEnd: 'ended', sentEnd: 'never' },
@@ -67,7 +67,10 @@ export const STATES = {
 
 const SLOTS = 64
 
-/** The states of the streams that closed last. Each id has one slot, which a higher id takes. */
+/**
+ * Remembers the states of recently closed streams in a direct-mapped cache. A higher ID evicts a
+ * lower one from the same slot.
+ */
 export class ClosedStreams {
   private readonly ids = new Uint32Array(SLOTS)
   private readonly states: ClosedState[] = Array.from({ length: SLOTS }, () => 'skipped')
@@ -79,7 +82,7 @@ export class ClosedStreams {
     this.states[slot] = state
   }
 
-  /** The state of an odd id that is neither idle nor in use. */
+  /** Returns the state of an odd ID that is neither idle nor open. */
   stateOf(id: number): ClosedState {
     const slot = (id >>> 1) % SLOTS
     const known = this.ids[slot] as number

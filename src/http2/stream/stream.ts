@@ -3,72 +3,78 @@ import type { Cause } from '../cause.ts'
 import type { ResponseHead } from '../message.ts'
 
 /**
- * One request and its response, as the owner of a connection sees it.
+ * The public interface of an HTTP/2 stream: one request and its response.
  *
  *     client:  open  write… end   ──▶  host.request  data… end
  *              head  data…  end   ◀──  respond  write… end       :server
  *
- * All methods may be called in any callback, and may cause callbacks before they return. Once the
+ * Every method may be called from any callback, and may invoke callbacks synchronously. Once the
  * stream is closed, only `consumed`, `finish` and `reset` have an effect.
  */
 export interface Stream {
   readonly id: number
-  /** The client that unconsumed bytes count for; at first ''. */
+  /** The client to which buffered bytes are attributed. Initially ''. */
   client: string
   readonly isClosed: boolean
-  /** The reason for its end, if that was abnormal. */
+  /** Why the stream closed, if it closed abnormally. */
   readonly cause: Cause | undefined
-  /** The number of written bytes that were not sent yet. */
+  /** Bytes written but not yet sent. */
   readonly queuedBytes: number
 
-  /** Sets the handler. A server does so in `host.request`, unless it finishes or resets at once. */
+  /**
+   * Sets the handler. A server must call this in `host.request`, unless it finishes or resets the
+   * stream.
+   */
   attach(handler: StreamHandler): void
 
-  /** Sends the head of a server's response: any number of 1xx, then the final one. */
+  /** Sends a response head (server only): any number of 1xx, then the final one. */
   respond(head: ResponseHead, isLast: boolean): void
 
   /**
-   * Accepts all of `bytes` by reference, so they must not change later. False means that some wait
-   * for a window or the transport: wait for `drain` before the next write.
+   * Queues `bytes` without copying, so they must not be modified afterwards. Returns false to
+   * signal backpressure from a window or the transport; wait for `drain` before writing again.
    */
   write(bytes: Uint8Array): boolean
 
   /**
-   * Ends this direction after the last written byte, with trailers if there are any. `last` saves
-   * a frame against a `write` of its own.
+   * Half-closes the stream after all written data, with optional trailers. Passing the final bytes
+   * as `last` saves a frame compared with a separate `write`.
    */
   end(trailers?: Readonly<Fields>, last?: Uint8Array): void
 
   /**
-   * Drops the rest of the peer's message. Once this direction has ended, a peer that still sends is
-   * told to stop, without an error (RFC 9113 §8.1). The handler gets only `drain` and `closed`.
+   * Discards the rest of the peer's message. Once the local side has ended, a peer that is still
+   * sending is told to stop, without an error (RFC 9113 §8.1). From now on the handler receives
+   * only `drain` and `closed`.
    */
   finish(): void
 
-  /** Ends both directions at once, with this `ErrorCode`. The handler is not called any more. */
+  /** Aborts both directions with this `ErrorCode`. The handler receives no further calls. */
   reset(code: number): void
 
   /**
-   * Reports that received bytes were processed, so that the peer may send as many again. Bytes
-   * count against the limits until this call, `finish`, `reset` or an abnormal end. Do not wait for
-   * more bytes first: many small pieces hold back the next ones until they are consumed.
+   * Reports that received bytes were processed, which replenishes the peer's window. Bytes count
+   * against the buffer limits until this call, `finish`, `reset` or an abnormal close. Do not wait
+   * for more data before calling it: after many small chunks, delivery pauses until they are
+   * consumed.
    */
   consumed(byteCount: number): void
 }
 
 /** Receives the events of a stream, synchronously and in order. Must not throw. */
 export interface StreamHandler {
-  /** For a client: a head of the response, 1xx or final. Without a body, `end` follows at once. */
+  /** Client only: a 1xx or final response head. If there is no body, `end` follows immediately. */
   head?(head: ResponseHead, hasBody: boolean): void
-  /** Bytes of the body, which do not change and may be kept. */
+  /** Body data, which is immutable and may be retained. */
   data(bytes: Uint8Array): void
-  /** The peer's message is whole, and as long as it announced. */
+  /** The peer's message is complete and matches its declared length. */
   end(trailers: Readonly<Fields>): void
-  /** After `write` returned false, and before `end` was called: all bytes were sent. */
+  /** All queued data has been sent after `write` returned false. Not called after `end`. */
   drain(): void
   /**
-   * The last call. Without a cause, both messages were whole or the stream was finished. A cause
-   * after `end` leaves the peer's message valid: servers stop an upload that way (§8.1).
+   * The final callback. `cause` is undefined if both messages completed or `finish` was called. A
+   * cause that arrives after `end` does not invalidate the peer's message: that is how servers stop
+   * an upload (§8.1).
    */
   closed(cause: Cause | undefined): void
 }

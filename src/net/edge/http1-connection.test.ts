@@ -16,7 +16,7 @@ afterEach(() => {
 
 const get = (path: string, fields = '') => `GET ${path} HTTP/1.1\r\nHost: e\r\n${fields}\r\n`
 
-/** A connection, the requests that it has read, and their clients' fates. */
+/** Sets up a connection, and records its requests and how each one ended for the client. */
 function connected(isLeaving = false) {
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
@@ -37,12 +37,12 @@ function connected(isLeaving = false) {
     requests,
     gone,
     paths: () => requests.map(({ head }) => head.target),
-    /** The client sends something, and it is read. */
+    /** Sends data from the client and waits until it has been read. */
     receive: async (text: string) => {
       client.receive(text)
       await settled()
     },
-    /** The last request gets a response. */
+    /** Responds to the most recent request. */
     respond: async (body = 'hi') => {
       const { response } = requests.at(-1) as Http1Request
       const fields = ['Content-Length', String(body.length)]
@@ -55,7 +55,7 @@ function connected(isLeaving = false) {
   }
 }
 
-test('Http1Connection: a pipelined request waits for the response in front', async () => {
+test('Http1Connection: a pipelined request waits for the previous response', async () => {
   const { receive, respond, paths, client } = connected()
   await receive(get('/1') + get('/2'))
   expect(paths()).toEqual(['/1'])
@@ -64,7 +64,7 @@ test('Http1Connection: a pipelined request waits for the response in front', asy
   expect(client.sent).toMatch(/Connection: keep-alive\r\nKeep-Alive: timeout=60\r\n\r\nhi$/)
 })
 
-test('Http1Connection: nothing behind a refused request is read', async () => {
+test('Http1Connection: nothing after a rejected request is parsed', async () => {
   const { receive, respond, paths, client } = connected()
   await receive(`${get('/1')}GET /2 HTTP/1.1\r\nX\r\n\r\n${get('/3')}`)
   await respond()
@@ -74,7 +74,7 @@ test('Http1Connection: nothing behind a refused request is read', async () => {
   expect(client.hasEnded).toBe(true)
 })
 
-test('Http1Connection: a malformed body is refused once', async () => {
+test('Http1Connection: a malformed body is reported only once', async () => {
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   let refusals = 0
@@ -92,7 +92,7 @@ test('Http1Connection: a malformed body is refused once', async () => {
   expect([refusals, client.destroyed]).toEqual([1, false])
 })
 
-test('Http1Connection: nothing behind the last request of a connection is read', async () => {
+test('Http1Connection: nothing after the last request on a connection is parsed', async () => {
   const { receive, respond, paths, client } = connected()
   await receive(get('/1', 'Connection: close\r\n') + get('/2'))
   await respond()
@@ -100,7 +100,7 @@ test('Http1Connection: nothing behind the last request of a connection is read',
   expect(client.sent).toContain('Connection: close')
 })
 
-test('Http1Connection: a leaving node closes behind each response', async () => {
+test('Http1Connection: a node that is shutting down closes the connection after each response', async () => {
   const { receive, respond, client } = connected(true)
   await receive(get('/1'))
   await respond()
@@ -108,7 +108,7 @@ test('Http1Connection: a leaving node closes behind each response', async () => 
   expect(client.hasEnded).toBe(true)
 })
 
-test('Http1Connection: a client that ended its side gets its responses', async () => {
+test('Http1Connection: a client that half-closes still receives its responses', async () => {
   const { receive, respond, client, paths, gone } = connected()
   client.receive(get('/1') + get('/2'))
   client.receiveEnd()
@@ -124,7 +124,7 @@ test('Http1Connection: a client that ended its side gets its responses', async (
   await receive('')
 })
 
-test('Http1Connection: the last response to a client that ended its side says close', async () => {
+test('Http1Connection: the last response to a half-closed client has Connection: close', async () => {
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   let respond = (): void => {}
@@ -133,7 +133,8 @@ test('Http1Connection: the last response to a client that ended its side says cl
       response.attach({ drained: () => {}, closed: () => {} })
       const refuse = (): void =>
         void response.sendReply({ status: 502, error: head.target, kind: 'request' })
-      // The others get their responses while the bytes behind them are still being read.
+      // The remaining requests are answered while the pipelined data after them is still being
+      // parsed.
       if (head.target === '/1') respond = refuse
       else refuse()
     },
@@ -152,7 +153,7 @@ test('Http1Connection: the last response to a client that ended its side says cl
   expect(client.hasEnded).toBe(true)
 })
 
-test('Http1Connection: an end in the middle of a body is a 400', async () => {
+test('Http1Connection: EOF in the middle of a body gets a 400', async () => {
   const post = (fields = '') =>
     `POST /cut HTTP/1.1\r\nHost: e\r\n${fields}Content-Length: 5\r\n\r\nhe`
   const upgrade = post('Connection: upgrade\r\nUpgrade: x\r\n')
@@ -170,7 +171,7 @@ test('Http1Connection: an end in the middle of a body is a 400', async () => {
   }
 })
 
-test('Http1Connection: the limit of time for a head begins with its first byte', async () => {
+test('Http1Connection: the head timeout starts at the first byte of the head', async () => {
   const { client, receive, respond } = connected()
   await receive(get('/1'))
   await respond()
@@ -181,7 +182,7 @@ test('Http1Connection: the limit of time for a head begins with its first byte',
   expect(client.writableEnded).toBe(true)
 })
 
-test('Http1Connection: an idle connection is closed in time', async () => {
+test('Http1Connection: an idle connection is closed after the idle timeout', async () => {
   const { connection, client, receive, respond } = connected()
   await receive(get('/1'))
   connection.tick(1)
@@ -195,7 +196,7 @@ test('Http1Connection: an idle connection is closed in time', async () => {
   expect(client.writableEnded).toBe(true)
 })
 
-test('Http1Connection: a client that sends far ahead is not read on', async () => {
+test('Http1Connection: the socket is paused when a client pipelines too much data', async () => {
   const { client, receive, respond, paths } = connected()
   await receive(get('/1'))
   for (let i = 0; i < 5; i++) await receive('x'.repeat(20_000))
@@ -204,7 +205,7 @@ test('Http1Connection: a client that sends far ahead is not read on', async () =
   expect(paths()).toEqual(['/1'])
 })
 
-test('Http1Connection: reading a complete body keeps the limit of bytes ahead', async () => {
+test('Http1Connection: resuming a complete body does not lift the backpressure on pipelined data', async () => {
   const { client, receive, requests } = connected()
   await receive('POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 1\r\n\r\nx'.repeat(2_000))
   const { body } = requests[0] as Http1Request

@@ -13,79 +13,80 @@ import { closeGently } from '../socket/close-gently.ts'
 import { assert } from '../../std/assert.ts'
 import { Http1Request } from './http1-request.ts'
 
-/** The limits and the handler that the connections of a port share. */
+/** The settings and handler shared by all HTTP/1.1 connections on a port. */
 export interface Http1Port {
   readonly headBytesMax: number
-  /** How long a head may take, in milliseconds; 0 is no limit. */
+  /** The timeout for reading a request head; 0 disables it. */
   readonly headMs: () => number
-  /** How long a connection may wait for its next request, in milliseconds; 0 is no limit. */
+  /** The keep-alive timeout between requests; 0 disables it. */
   readonly idleMs: () => number
-  /** Whether the node leaves: each new request is then the last of its connection. */
+  /** Whether the node is shutting down. If so, connections close after their next request. */
   readonly isLeaving: () => boolean
   readonly turn: TurnFlush
   readonly shareOf: (socket: Socket) => TurnShare
-  /** The connections that wait for the end of a head. */
+  /** Tracks the deadlines of connections that are waiting for a complete head. */
   readonly heads: InFlightSet<Http1Connection>
   readonly handler: Http1Handler
 }
 
 export interface Http1Handler {
-  /** A request has arrived; its body may still be on its way. */
+  /** A request head has arrived. The body may still be in flight. */
   request(request: Http1Request): void
-  /** A request that asks for another protocol has arrived. */
+  /** An upgrade request has arrived. */
   upgrade(request: Http1Request): void
-  /** The response to a malformed request; undefined to close the connection without one. */
+  /** Returns the response to a malformed request, or undefined to close without responding. */
   malformed(refused: MalformedRequest): LocalReply | undefined
-  /** A head did not arrive in time. `replyAndClose` may be called later. */
+  /** Reading a head timed out. The handler may call `replyAndClose` asynchronously. */
   late(connection: Http1Connection): void
-  /** A client continues to send a head that is too large. */
+  /** A client keeps sending data after its head was rejected as too large. */
   endless(socket: Socket): void
 }
 
 export interface MalformedRequest {
   readonly socket: Socket
   readonly violation: HttpViolation
-  /** Undefined if the violation is in the head itself, or in a body. */
+  /** Undefined if the head could not be parsed, or if the violation is in the body. */
   readonly head: RequestHead | undefined
 }
 
 /**
- * - idle: waits for the next request
- * - readingHead: waits for the end of a head, or for the first byte of a new connection
- * - inFlight: a head was received; its body has not arrived whole, or its response is not sent
- * - detached: the socket belongs to the exchange that asks for another protocol, and carries it
- * - closing: what was written is on its way, with a FIN after it; bytes of the client are dropped
+ * The state of a connection:
+ *
+ * - idle: waiting for the next request
+ * - readingHead: waiting for the rest of a head, or for the first byte of a new connection
+ * - inFlight: a head was received, and the request body or the response is still incomplete
+ * - detached: an upgrade exchange owns the socket
+ * - closing: pending writes are being flushed, followed by a FIN; client data is discarded
  */
 type State =
   | { readonly kind: 'idle' | 'readingHead' | 'closing' | 'closed' }
   | { readonly kind: 'inFlight' | 'detached'; readonly request: Http1Request }
 
-/** Bytes of later requests that are kept while a response is on its way. */
+/** How many bytes of pipelined requests are buffered before the socket is paused. */
 const AHEAD_BYTES_MAX = 64 * 1024
 
-/** A client that sends more after a head that is too large is not about to read its response. */
+/** A client that sends this much more after an oversized head is not going to read the response. */
 const DROPPED_BYTES_MAX = 128 * 1024
 
-/** How long a client that has ended its side is silent before the operating system probes it. */
+/** The idle time before TCP keep-alive probes start on a half-closed connection. */
 const PROBE_MS = 15_000
 
 /**
- * A client's HTTP/1.1 connection. It serves one request at a time:
+ * A client's HTTP/1.1 connection, which serves one request at a time:
  *
  *     accept ─▶ readingHead ──head──▶ inFlight ──upgrade forwarded──▶ detached
  *                    ▲                 ▲    │                            │
- *             part of a head   whole head   body read, response sent     not granted
+ *              partial head     full head   body read, response sent     declined
  *                    │                 │    ▼                            │
  *                    └───────────────── idle ◀───────────────────────────┘
  *
- *     idle, readingHead, inFlight ──refusal, timeout, drain or last response──▶ closing
+ *     idle, readingHead, inFlight ──rejection, timeout, drain or last response──▶ closing
  *     every state ──the socket closes──▶ closed
  *
- * Bytes after a request stay unread until its response was sent. A connection that is `closing`
- * never interprets another byte (RFC 9112 §9.6). After a half-close by the client, the ordinary
- * requests that have arrived whole get their responses before `closing`. An upgrade that is not
- * granted returns to `idle` if the service's response leaves the connection usable; else its
- * exchange closes the socket.
+ * Pipelined data is not parsed until the previous response has been sent. A `closing` connection
+ * never parses another byte (RFC 9112 §9.6). If the client half-closes, all fully received
+ * non-upgrade requests are answered before `closing`. A declined upgrade returns to `idle` if the
+ * service's response leaves the connection usable; otherwise the exchange closes the socket.
  */
 export class Http1Connection implements RequestHandler, Timed {
   readonly socket: Socket
@@ -97,11 +98,11 @@ export class Http1Connection implements RequestHandler, Timed {
   private ahead: Uint8Array[] = []
   private aheadBytes = 0
   private droppedBytes = 0
-  /** The client has ended its side, and still reads as far as can be known. */
+  /** The client has sent FIN but, as far as we know, is still reading. */
   private isHalfClosed = false
-  /** The request in flight is the last one. */
+  /** Whether the in-flight request is the last one on this connection. */
   private isLast = false
-  /** 0 until the first tick without a request. */
+  /** Set by the first tick on which the connection is idle; 0 until then. */
   private idleSinceMs = 0
   slot = 0
   dueMs = Number.POSITIVE_INFINITY
@@ -118,41 +119,43 @@ export class Http1Connection implements RequestHandler, Timed {
     this.listen()
   }
 
-  /** Whether a request is in flight, or the connection carries another protocol. */
+  /** Whether a request is in flight or the connection has been upgraded. */
   get isBusy(): boolean {
     return this.state.kind === 'inFlight' || this.state.kind === 'detached'
   }
 
-  /** Whether the client may be waiting for bytes of an HTTP response. */
+  /** Whether the client may be waiting for HTTP response data. */
   get isResponding(): boolean {
     const { state } = this
     if (state.kind === 'detached') return state.request.isUpgradeDeclined
     return state.kind === 'inFlight' || state.kind === 'closing'
   }
 
-  /** Whether the connection closes after the response to the request in flight. */
+  /** Whether the connection closes after the current response. */
   get closesBehind(): boolean {
     return this.isLast || (this.isHalfClosed && this.aheadBytes + this.reader.unreadBytes === 0)
   }
 
-  /** Whether the connection waits for a head, which may have arrived too late. */
+  /**
+   * Whether the connection is still waiting for a head. One may complete just after the timeout.
+   */
   get isReadingHead(): boolean {
     return this.state.kind === 'readingHead'
   }
 
-  /** No request is read after the one in flight. */
+  /** Makes the in-flight request the last one on this connection. */
   last(): void {
     this.isLast = true
   }
 
-  /** Refuses what the client has sent, and closes. No response has begun. */
+  /** Rejects the request and closes the connection. A response must not have been started. */
   replyAndClose(reply: LocalReply): void {
     if (this.socket.destroyed || this.state.kind === 'closing') return
     this.socket.write(replyBytes(reply))
     this.close()
   }
 
-  /** Closes after everything that was written. */
+  /** Closes the connection after flushing pending writes. */
   close(): void {
     if (this.state.kind === 'closed' || this.state.kind === 'closing') return
     this.stopHeadDeadline()
@@ -162,7 +165,7 @@ export class Http1Connection implements RequestHandler, Timed {
     closeGently(this.socket)
   }
 
-  /** Closes a connection without a request that has waited for too long. */
+  /** Closes the connection if it has exceeded the idle timeout. */
   tick(nowMs: number): void {
     if (this.state.kind !== 'idle') return
     const idleMs = this.port.idleMs()
@@ -170,15 +173,15 @@ export class Http1Connection implements RequestHandler, Timed {
     else if (idleMs > 0 && nowMs - this.idleSinceMs >= idleMs) this.close()
   }
 
-  /** The head did not arrive in time. */
+  /** Called when the head timeout expires. */
   expired(): void {
     this.port.heads.remove(this)
     this.port.handler.late(this)
   }
 
-  // Called by the request.
+  // Methods called by Http1Request.
 
-  /** The whole response was sent. The next request is read when this one has arrived whole. */
+  /** The response has been fully sent. Moves on to the next request once this one is fully read. */
   responded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
     if (this.closesBehind) return this.close()
@@ -187,7 +190,7 @@ export class Http1Connection implements RequestHandler, Timed {
     else this.next()
   }
 
-  /** Hands the socket over to another protocol. Returns the bytes after the request. */
+  /** Detaches the socket for a protocol upgrade. Returns the bytes received after the request. */
   detach(request: Http1Request): Buffer {
     this.state = { kind: 'detached', request }
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
@@ -195,14 +198,14 @@ export class Http1Connection implements RequestHandler, Timed {
     return this.takeAhead()
   }
 
-  /** Detaches the socket for good: nothing of the connection stays in memory. */
+  /** Detaches the socket permanently, so that this object can be garbage-collected. */
   handOver(): Buffer {
-    assert(this.state.kind === 'inFlight', 'a request has asked for the other protocol')
+    assert(this.state.kind === 'inFlight', 'handOver() requires an in-flight upgrade request')
     this.socket.off('close', this.onClose)
     return this.detach(this.state.request)
   }
 
-  /** Takes the socket back when the other protocol was not granted. `early` is read first. */
+  /** Takes the socket back after a declined upgrade. `early` is parsed before any new data. */
   reattach(early: Buffer): void {
     if (this.state.kind !== 'detached') return
     this.listen()
@@ -210,7 +213,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.next()
   }
 
-  // Called by the reader.
+  // Methods called by RequestReader.
 
   head(head: RequestHead, framing: BodyFraming): void {
     this.stopHeadDeadline()
@@ -218,7 +221,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.isLast = !request.keepsConnection || this.port.isLeaving()
     this.state = { kind: 'inFlight', request }
     if (!request.asksForUpgrade) return this.port.handler.request(request)
-    // After this read, when the bytes after the request are known.
+    // Defer until the current chunk is parsed, so that the bytes after the request are known.
     process.nextTick(() => {
       if (this.state.kind === 'inFlight') this.port.handler.upgrade(request)
     })
@@ -232,7 +235,7 @@ export class Http1Connection implements RequestHandler, Timed {
     if (this.state.kind !== 'inFlight') return
     const { request } = this.state
     request.body.end(trailers)
-    // The response was sent before.
+    // The response finished before the request body did.
     if (request.isResponded) setImmediate(() => this.responded(request))
   }
 
@@ -256,7 +259,7 @@ export class Http1Connection implements RequestHandler, Timed {
     else if (this.state.kind === 'idle' && reader.isInHead) this.awaitHead()
   }
 
-  /** Keeps bytes of later requests until the response in front of them was sent. */
+  /** Buffers pipelined data until the current response has been sent. */
   private keep(bytes: Uint8Array): void {
     this.ahead.push(bytes)
     this.aheadBytes += bytes.length
@@ -295,7 +298,10 @@ export class Http1Connection implements RequestHandler, Timed {
     else state.request.malformed(reply)
   }
 
-  /** A head that is too large and goes on is an attack. `closeGently` limits all other bytes. */
+  /**
+   * Discards data after the reader has stopped. An oversized head that keeps coming is treated as
+   * an attack; `closeGracefully` bounds all other cases.
+   */
   private drop({ length }: Buffer): void {
     if (this.reader.violation?.code !== 'head-too-large') return
     this.droppedBytes += length
@@ -310,7 +316,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.halfClosed()
   }
 
-  /** No byte follows those that were read: what is incomplete remains so. */
+  /** Handles the client's FIN: any incomplete request will stay incomplete. */
   private halfClosed(): void {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()
@@ -318,7 +324,7 @@ export class Http1Connection implements RequestHandler, Timed {
     if (state.request.body.isComplete) return state.request.response.probe()
     reader.stop()
     this.isLast = true
-    // The client has its response, and gives up the rest of its body.
+    // The client already has its response and abandoned the rest of the body.
     if (state.request.isResponded) this.close()
     else state.request.malformed(ERROR_REPLIES.cutBody)
   }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import type { Ticking } from '../loop/coarse-timer.ts'
 import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
-/** How long a connection of a leaving node may still send a request. */
+/** During shutdown, how long an idle connection may still send a request. */
 const IDLE_MS = 500
 
 /** The open HTTP/1.1 connections of a port. */
@@ -14,19 +14,19 @@ export class Http1Connections implements Ticking {
     this.port = port
   }
 
-  /** Reads requests from a socket, whose first bytes may have arrived. */
+  /** Starts serving requests on a socket, which may already have buffered data. */
   accept(socket: Socket): void {
     this.add(new Http1Connection(socket, this.port))
   }
 
-  /** Takes in a connection; one of another port must be at its last request. */
+  /** Tracks a connection. One that was moved from another port must be on its last request. */
   add(connection: Http1Connection): void {
     const { socket } = connection
     this.connections.set(socket, connection)
     socket.once('close', () => this.connections.delete(socket))
   }
 
-  /** Gives up a connection whose request is in flight, and is its last one. */
+  /** Stops tracking a connection, and makes its in-flight request the last one. */
   remove(socket: Socket): Http1Connection {
     const connection = this.connections.get(socket) as Http1Connection
     this.connections.delete(socket)
@@ -34,19 +34,21 @@ export class Http1Connections implements Ticking {
     return connection
   }
 
-  /** Forgets a connection whose request is in flight. Returns the bytes after the request. */
+  /**
+   * Permanently detaches a socket with an in-flight request. Returns the bytes after the request.
+   */
   handOver(socket: Socket): Buffer {
     return this.remove(socket).handOver()
   }
 
-  /** Requests and upgraded connections in flight. */
+  /** The number of in-flight requests and upgraded connections. */
   get requestCount(): number {
     let count = 0
     for (const { isBusy } of this.connections.values()) if (isBusy) count += 1
     return count
   }
 
-  /** The sockets of clients that wait for a response. */
+  /** Yields the sockets whose clients are waiting for a response. */
   *responding(): Generator<Socket> {
     for (const { isResponding, socket } of this.connections.values()) if (isResponding) yield socket
   }
@@ -56,15 +58,15 @@ export class Http1Connections implements Ticking {
   }
 
   /**
-   * Closes each connection after its last response. `closeSilent` is called to close the
-   * connections that have sent nothing yet.
+   * Closes each connection after its last response. `closeSilent` is called after a short delay to
+   * close connections that have not sent anything yet.
    */
   drain(closeSilent: () => void): void {
     setTimeout(closeSilent, IDLE_MS).unref()
     this.closeWhenIdle()
   }
 
-  /** A request may be on its way on an idle connection. Closing at once would lose it. */
+  /** Waits before closing idle connections, so that a request already on the wire is not lost. */
   private closeWhenIdle(): void {
     const idle = [...this.connections.values()].filter(({ isBusy }) => !isBusy)
     setTimeout(() => {

@@ -34,7 +34,9 @@ export class Http1Request implements ClientRequest {
   readonly response: Http1ResponseWriter
   /** Whether the whole response was sent. */
   isResponded = false
-  /** Whether the detached socket carries an ordinary response, and no other protocol. */
+  /**
+   * Whether the detached socket carries a regular HTTP response instead of an upgraded protocol.
+   */
   isUpgradeDeclined = false
 
   constructor(connection: RequestConnection, head: RequestHead, framing: BodyFraming) {
@@ -51,7 +53,7 @@ export class Http1Request implements ClientRequest {
     return this.connection.socket
   }
 
-  /** Whether the client wants to send another request after this one (RFC 9112 §9.3). */
+  /** Whether the client wants to keep the connection alive after this request (RFC 9112 §9.3). */
   get keepsConnection(): boolean {
     const { close, keepAlive } = this.connectionField
     return this.head.protocol === 'HTTP/1.1' ? !close : keepAlive
@@ -71,18 +73,18 @@ export class Http1Request implements ClientRequest {
     this.connection.replyAndClose(reply)
   }
 
-  /** Hands the connection over to another protocol. Returns the bytes after the request. */
+  /** Detaches the socket for a protocol upgrade. Returns the bytes received after the request. */
   detach(): Buffer {
     return this.connection.detach(this)
   }
 
-  /** The other protocol was not granted: the connection serves the next request. */
+  /** Resumes HTTP on the connection after a declined upgrade. */
   reattach(early: Buffer): void {
     this.inFlight = undefined
     this.connection.reattach(early)
   }
 
-  // Called by the connection and the response.
+  // Methods called by the connection and the response writer.
 
   /** The body is malformed, and no response has been sent. */
   malformed(reply: LocalReply): void {
@@ -107,23 +109,23 @@ function expectationOf({ fields }: RequestHead): Expectation {
   return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
 }
 
-/** The head of an HTTP/1.1 request. */
+/** Converts a parsed HTTP/1.x head to the protocol-independent form. */
 export function receivedHead(head: RequestHead): ReceivedHead {
   const { minorVersion, method, target, fields, lines } = head
   return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields, lines }
 }
 
-/** How long a client may continue to send a body after it has received its whole response. */
+/** How long a client may keep sending a body after it has received the complete response. */
 const LINGER_MS = 5_000
 
 /**
- * The body of a request on an HTTP/1.1 connection. It pauses and resumes the socket until it is
- * complete. After that only the connection does, which limits the bytes of later requests.
+ * The body of an HTTP/1.1 request. It controls socket backpressure until it is complete. After that
+ * the connection takes over, to limit how much pipelined data is buffered.
  */
 class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
   private handler: BodyHandler | undefined
-  /** Bytes that arrived before anything read the body. */
+  /** Data that arrived before a handler was attached. */
   private held: Uint8Array[] = []
   private trailers: Fields | undefined
   private isDiscarded = false
@@ -140,12 +142,12 @@ class Http1RequestBody implements RequestBody, BodyHandler {
     const { held, trailers } = this
     this.held = []
     this.resume()
-    // In one piece, because the handler may pass the body on to another one with `unread`.
+    // Deliver as one chunk, because the handler may call `unread` to hand the body to another one.
     if (held.length > 0) handler.data(Buffer.concat(held))
     if (trailers !== undefined && this.handler === handler) handler.end(trailers)
   }
 
-  /** Makes `bytes`, which were read, the start of the body again for the next handler. */
+  /** Detaches the handler and puts `bytes` back at the start of the body for the next handler. */
   unread(bytes: readonly Uint8Array[]): void {
     this.handler = undefined
     this.held = [...bytes]
@@ -170,7 +172,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
     }, LINGER_MS).unref()
   }
 
-  // Called by the connection.
+  // Methods called by the connection.
 
   data(bytes: Uint8Array): void {
     if (this.isDiscarded) return

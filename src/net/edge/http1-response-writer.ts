@@ -16,22 +16,26 @@ import type {
   Expectation,
 } from './client-request.ts'
 
-/** Larger pieces of a body go to the socket at once, so that it tells when it is full. */
+/** Larger body chunks are written to the socket immediately, so that it can signal backpressure. */
 const HELD_BYTES_MAX = 4_096
 
-/** So many bytes leave before the end of the turn: their credit keeps the upstream sending. */
+/**
+ * Above this size the socket is uncorked early, so that window updates keep the upstream sending.
+ */
 const CORKED_BYTES_MAX = 96 * 1024
 
-/** Up to this size a response is copied into one buffer, which is cheaper than several writes. */
+/** Output up to this size is copied into one buffer, which is cheaper than several writes. */
 const JOINED_BYTES_MAX = 16 * 1024
 
-/** Every response begins with it. */
+/** The prefix of every response. */
 const VERSION = 'HTTP/1.1'
 
-/** The pause before each byte of a probe: a reset takes a round trip to arrive. */
+/**
+ * The delay before each probe byte. The delays grow because a TCP reset takes one RTT to arrive.
+ */
 const PROBE_PAUSES_MS = [10, 10, 30, 100, 300] as const
 
-/** How the end of the body is told to the client. */
+/** How the response body is delimited for the client. */
 type Ending = 'none' | 'length' | 'chunked' | 'close'
 
 /** The connection that a response is written to. */
@@ -40,7 +44,7 @@ export interface WritableConnection {
   readonly port: { readonly turn: TurnFlush; readonly idleMs: () => number }
   /** Whether the connection closes after this response. */
   readonly closesBehind: boolean
-  /** No request is read after the one in flight. */
+  /** Makes the in-flight request the last one on this connection. */
   last(): void
 }
 
@@ -62,9 +66,9 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private pieceBytes = 0
   private isDue = false
   private isEnding = false
-  /** Bytes of the next head that `probe` has sent. */
+  /** How many bytes of the next head `probe` has already sent. */
   private probedBytes = 0
-  /** The client waits for a 100 before it sends its body. */
+  /** Whether the client is waiting for 100 Continue before it sends its body. */
   private awaitsContinue: boolean
   hasBegun = false
 
@@ -88,7 +92,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
 
   head({ status, reason, fields }: ResponseHead, framing: BodyFraming): void {
     this.ending = this.endingOf(framing)
-    // The body may come all the same, or the next request in its place (RFC 9110 §10.1.1).
+    // Without a 100, the client may send either the body or its next request (RFC 9110 §10.1.1).
     if (this.awaitsContinue || this.ending === 'close') this.connection.last()
     this.writeHead(`${VERSION} ${status} ${reason}\r\n`, fields)
     this.flushSoon()
@@ -99,7 +103,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     return this.isOldClient ? 'close' : 'chunked'
   }
 
-  /** The fields of a response were checked when they were read. */
+  /** Skips validation, because response headers were validated when they were parsed. */
   private writeHead(statusLine: string, fields: Readonly<Fields>): void {
     this.hasBegun = true
     let text = statusLine
@@ -107,7 +111,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     let hasConnection = false
     for (let i = 0; i < fields.length; i += 2) {
       const name = fields[i] as string
-      // Trailers have no place in another framing.
+      // Only chunked encoding can carry trailers.
       if (this.ending !== 'chunked' && isField(name, 'trailer')) continue
       hasDate ||= isField(name, 'date')
       hasConnection ||= isField(name, 'connection')
@@ -139,7 +143,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     return !this.connection.socket.writableNeedDrain
   }
 
-  /** Several large pieces of one turn need one write to the operating system. */
+  /** Corks the socket, so that several large chunks in one event-loop iteration share a syscall. */
   private flushTogether(): void {
     const { socket } = this.connection
     if (socket.writableCorked === 0) socket.cork()
@@ -165,8 +169,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   }
 
   /**
-   * Where the end of the connection is the end of the body, a plain close would look like a whole
-   * response: the connection is reset instead.
+   * Aborts the response. A close-delimited body would look complete after a normal close, so in
+   * that case the connection is reset instead.
    */
   abort(): void {
     const { socket } = this.connection
@@ -187,15 +191,16 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   }
 
   /**
-   * Finds out whether a client that sent FIN still waits for its response. The first bytes of the
-   * status line are sent early, one by one: a closed socket responds with a reset, and the next
-   * write fails. A client that waits receives the same bytes as without a probe.
+   * Detects whether a client that sent FIN is still waiting for its response. The first bytes of
+   * the status line are sent early, one at a time: a fully closed socket answers with a reset,
+   * which makes the next write fail. A client that is waiting receives the same bytes as without
+   * the probe.
    */
   probe([pauseMs, ...laterMs]: readonly number[] = PROBE_PAUSES_MS): void {
     if (pauseMs === undefined) return
     setTimeout(() => {
       if (this.hasBegun || !this.connection.socket.writable) return
-      // Without an exchange, the connection or an upgrade may write a response of its own.
+      // Without a handler, the connection or an upgrade may still write a response directly.
       if (this.handler !== undefined) {
         this.add(VERSION.charAt(this.probedBytes++))
         this.flushSoon()

@@ -6,18 +6,20 @@ import { ERROR_REPLIES, type LocalReply } from '../http/local-reply.ts'
 import type { ClientRequest } from './client-request.ts'
 import { Http1Request } from './http1-request.ts'
 
-/** A response whose body is sent as it comes. The body is destroyed when the client is gone. */
+/** A response with a streamed body. The stream is destroyed if the client disconnects. */
 export interface StreamedReply {
   readonly status: number
   readonly fields: Readonly<Record<string, string>>
   readonly stream: Readable
-  /** The length of the body, if it is known. The stream must not have more. */
+  /** The body length, if known. The stream must not exceed it. */
   readonly byteCount?: number
 }
 
 export type Reply = LocalReply | StreamedReply
 
-/** The head as node:http has it, for requests that Piko responds to itself. */
+/**
+ * Converts a request head to the shape that node:http uses, for requests that Piko handles itself.
+ */
 export function nodeHead({ head, socket }: ClientRequest) {
   const { method, fields } = head
   const headers = Object.create(null) as IncomingHttpHeaders
@@ -31,7 +33,7 @@ export function nodeHead({ head, socket }: ClientRequest) {
   return { method, httpVersion, headers, rawHeaders: [...fields], socket }
 }
 
-/** A well-formed request that Piko responds to itself. Its head has the names of node:http. */
+/** A well-formed request that Piko handles itself. Its properties mirror those of node:http. */
 export class LocalRequest {
   private readonly request: ClientRequest
   private readonly done = new AbortController()
@@ -43,10 +45,10 @@ export class LocalRequest {
   readonly headers: IncomingHttpHeaders
   readonly rawHeaders: string[]
   readonly socket: Socket
-  /** Whether the client asks for another protocol. */
+  /** Whether the client requests a protocol upgrade. */
   readonly asksForUpgrade: boolean
 
-  /** `bodyMs` is how long the body may take to arrive. */
+  /** `bodyTimeoutMs` is the timeout for receiving the body. */
   constructor(request: ClientRequest, url: string, bodyMs: number) {
     const head = nodeHead(request)
     this.request = request
@@ -65,12 +67,14 @@ export class LocalRequest {
     })
   }
 
-  /** Ends when the response was sent, the request was refused, or the client is gone. */
+  /** Aborted once the response is sent, the request is rejected, or the client disconnects. */
   get signal(): AbortSignal {
     return this.done.signal
   }
 
-  /** The whole body. A client that waits for a 100 is asked for it now (RFC 9110 §10.1.1). */
+  /**
+   * Reads the whole body, first sending 100 Continue if the client expects it (RFC 9110 §10.1.1).
+   */
   async readBody(bytesMax: number): Promise<Buffer | 'too-large' | 'cut'> {
     const { body, expectation, response } = this.request
     if (this.signal.aborted) return 'cut'
@@ -92,7 +96,7 @@ export class LocalRequest {
     })
   }
 
-  /** Sends the response, unless the request has ended. A body that was not read is dropped. */
+  /** Sends the response, unless the request was aborted. Any unread body is discarded. */
   reply(reply: Reply): void {
     const { body, response } = this.request
     clearTimeout(this.deadline)
@@ -101,7 +105,7 @@ export class LocalRequest {
     else if (!this.signal.aborted) response.sendReply(reply)
   }
 
-  /** Sends this response unless another one has begun, and closes the connection. */
+  /** Sends `reply` unless a response has already started, and closes the connection. */
   replyAndClose(reply: LocalReply): void {
     this.clientDone()
     if (this.request.response.hasBegun) this.request.response.abort()
@@ -133,7 +137,7 @@ export class LocalRequest {
       isHead ? { kind: 'none' } : framing,
     )
     if (isHead) return response.end([])
-    // Also while the client reads nothing.
+    // Detects stream errors even while the loop below is blocked by backpressure.
     finished(stream, (error) => {
       if (error) response.abort()
     })
@@ -146,7 +150,7 @@ export class LocalRequest {
       if (sentBytes < (byteCount ?? 0)) response.abort()
       else response.end([])
     } catch {
-      // The connection was closed above.
+      // The `finished` callback above has already aborted the response.
     }
   }
 }

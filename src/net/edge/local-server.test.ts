@@ -18,19 +18,19 @@ async function connected(respond: LocalHandler['respond'], timeoutMs = 10_000) {
   return { server, wire }
 }
 
-/** Responds with the body, which may have five bytes. */
+/** Echoes the request body, which is limited to five bytes. */
 const echo: LocalHandler['respond'] = async (request) => {
   const body = await request.readBody(5)
   return typeof body === 'string' ? localReply(413, {}, body) : localReply(200, {}, body)
 }
 
-test('LocalServer: a response to HEAD has the length of its body, and no body', async () => {
+test('LocalServer: a response to HEAD has a Content-Length but no body', async () => {
   const { wire } = await connected(() => localReply(200, {}, 'hello'))
   wire.send(get('HEAD', 'Connection: close\r\n'))
   expect(await wire.rest()).toMatch(/\r\nContent-Length: 5\r\n.*\r\n\r\n$/s)
 })
 
-test('LocalServer: a client that waits for a 100 gets it when its body is read', async () => {
+test('LocalServer: sends 100 Continue when the handler reads the body', async () => {
   const { wire } = await connected(echo)
   wire.send(get('POST', 'Expect: 100-continue\r\nContent-Length: 5\r\nConnection: close\r\n'))
   expect((await wire.message()).status).toBe(100)
@@ -38,13 +38,13 @@ test('LocalServer: a client that waits for a 100 gets it when its body is read',
   expect(await wire.rest()).toMatch(/^HTTP\/1.1 200 .*hello$/s)
 })
 
-test('LocalServer: a body beyond the limit is not awaited', async () => {
+test('LocalServer: an oversized body is rejected without waiting for the rest', async () => {
   const { wire } = await connected(echo)
   wire.send(`${get('POST', 'Content-Length: 100\r\n')}123456`)
   expect(await wire.rest()).toMatch(/^HTTP\/1.1 413 .*too-large$/s)
 })
 
-test('LocalServer: a body that nothing reads is dropped, and the next request served', async () => {
+test('LocalServer: an unread body is discarded, and the next request is served', async () => {
   const { wire } = await connected(({ method }) => localReply(200, {}, method))
   wire.send(`${get('POST', 'Content-Length: 5\r\n')}he`)
   expect((await wire.message()).body.toString()).toBe('POST')
@@ -55,19 +55,19 @@ test('LocalServer: a body that nothing reads is dropped, and the next request se
 test.each([
   ['head', 'GET / HTTP/1.1\r\nHo'],
   ['body', `${get('POST', 'Content-Length: 5\r\n')}he`],
-])('LocalServer: a %s that is late gets a 408', async (_part, bytes) => {
+])('LocalServer: a %s that times out gets a 408', async (_part, bytes) => {
   const { wire } = await connected(echo, 100)
   wire.send(bytes)
   expect(await wire.rest()).toMatch(/^HTTP\/1.1 408 .*"request timeout"}$/s)
 })
 
-test('LocalServer: a request for another protocol may get an ordinary response', async () => {
+test('LocalServer: an upgrade request can get a regular response', async () => {
   const { wire } = await connected(echo)
   wire.send(`${get('POST', 'Connection: upgrade\r\nUpgrade: h2c\r\nContent-Length: 2\r\n')}hi`)
   expect((await wire.message()).body.toString()).toBe('hi')
 })
 
-test('LocalServer: a stream waits for its reader, and ends with the connection', async () => {
+test('LocalServer: a streamed response respects backpressure, and is destroyed when the connection closes', async () => {
   const stream = new PassThrough()
   const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
   wire.socket.pause()
@@ -79,7 +79,7 @@ test('LocalServer: a stream waits for its reader, and ends with the connection',
   await vi.waitFor(() => expect(stream.destroyed).toBe(true))
 })
 
-test('LocalServer: a stream that breaks off does not look like a whole response', async () => {
+test('LocalServer: a stream that fails midway does not look like a complete response', async () => {
   const stream = new PassThrough()
   const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
   wire.send(get())
@@ -89,7 +89,7 @@ test('LocalServer: a stream that breaks off does not look like a whole response'
   expect(await wire.rest()).toMatch(/part\r\n$/)
 })
 
-test('LocalServer: HEAD gets the head of a stream, and the connection serves on', async () => {
+test('LocalServer: HEAD gets only the head of a streamed response, and the connection stays usable', async () => {
   const stream = new PassThrough()
   const { wire } = await connected(({ method }) =>
     method === 'HEAD' ? { status: 200, fields: {}, stream } : localReply(404),

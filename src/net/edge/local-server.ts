@@ -16,22 +16,22 @@ import { createSocketServer, type PortSecurity } from './socket-server.ts'
 import { violationResponse } from './violation-response.ts'
 
 const HEAD_BYTES_MAX = 16 * 1024
-/** How long a connection may wait for its next request. */
+/** The keep-alive timeout between requests. */
 const IDLE_MS = 5_000
 const TICK_MS = 1_000
 
 export interface LocalServerOptions {
-  /** Names the port in errors: `admin`. */
+  /** The port's name in error messages, such as `admin`. */
   readonly name: string
-  /** How long a TLS handshake, a head and a body may each take. */
+  /** The timeout for each of the TLS handshake, the request head and the request body. */
   readonly timeoutMs: number
-  /** The port speaks TLS. */
+  /** Enables TLS on the port. */
   readonly security?: PortSecurity | undefined
   readonly guard?: ConnectionGuard
   readonly handler: LocalHandler
 }
 
-/** Applies the limits of a port to its connections. */
+/** Enforces a port's connection limits. */
 export interface ConnectionGuard {
   attach(server: Server, silenceMs: () => number): void
   readonly shareOf: (socket: Socket) => TurnShare
@@ -39,24 +39,27 @@ export interface ConnectionGuard {
 }
 
 export interface LocalHandler {
-  /** The response; undefined if the handler refuses the request or takes its socket instead. */
+  /**
+   * Returns the response, or undefined if the handler already rejected the request or took over its
+   * socket.
+   */
   respond(request: LocalRequest): Reply | undefined | Promise<Reply | undefined>
-  /** Further fields for the server's own refusals. */
+  /** Extra headers for the error responses that the server itself generates. */
   refusalFields?(): ReplyFields
-  /** A client sent bytes that are not HTTP. True closes its connection without a response. */
+  /** A client sent malformed HTTP. Return true to close its connection without a response. */
   malformed?(socket: Socket): boolean
-  /** A head did not arrive in time. */
+  /** Reading a request head timed out. */
   late?(socket: Socket): void
-  /** A client continues to send a head that is too large. */
+  /** A client keeps sending data after its head was rejected as too large. */
   endless?(socket: Socket): void
 }
 
 /**
- * A port whose requests Piko responds to itself: upstream, admin and metrics. It reads them as the
- * proxy port does, and refuses the same ones.
+ * The HTTP server for ports whose requests Piko handles itself: upstream, admin and metrics. It
+ * uses the same parser as the proxy port and rejects the same malformed requests.
  *
- *     Http1Connection ──▶ well-formed? ──▶ handler ──▶ reply: whole, or streamed
- *                              └─▶ refusal    └──────▶ handOver: another protocol
+ *     Http1Connection ──▶ well-formed? ──▶ handler ──▶ reply (buffered or streamed)
+ *                              └─▶ reject     └──────▶ handOver (protocol upgrade)
  */
 export class LocalServer {
   private readonly options: LocalServerOptions
@@ -67,7 +70,7 @@ export class LocalServer {
   constructor(options: LocalServerOptions) {
     const { timeoutMs, security, guard, handler } = options
     this.options = options
-    // Thousands of heads may be late at the same moment, and their clients connect again at once.
+    // Thousands of heads may time out together, and their clients would all reconnect at once.
     const late = new PerTurnQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
       handler.late?.(connection.socket)
@@ -106,23 +109,23 @@ export class LocalServer {
     return boundPort(this.server)
   }
 
-  /** Takes a connection that another process has accepted, in place of `listen`. */
+  /** Serves a connection that another process accepted. An alternative to `listen`. */
   adopt(socket: Socket): void {
     adoptConnection(this.server, socket)
   }
 
-  /** Takes over a connection of another port, with the request that was read there. */
+  /** Takes over a connection from another port, along with the request already read there. */
   takeOver(connection: Http1Connection, request: Http1Request): void {
     this.connections.add(connection)
     this.take(request)
   }
 
-  /** Gives up the socket of a request for good. Returns the bytes after the request. */
+  /** Permanently detaches a request's socket. Returns the bytes received after the request. */
   handOver({ socket }: LocalRequest): Buffer {
     return this.connections.handOver(socket)
   }
 
-  /** Closes all connections at once. Resolves when those that were handed over have closed too. */
+  /** Closes all connections immediately. Resolves once detached sockets have closed as well. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.server.close(resolve))
     clearInterval(this.timer)
@@ -140,7 +143,7 @@ export class LocalServer {
     const url = targetOf(request)
     if (typeof url !== 'string') return request.replyAndClose(this.refusal(url))
     const local = new LocalRequest(request, url, this.options.timeoutMs)
-    // After this read, which may show that the body is malformed.
+    // Defer until the current chunk is parsed, since the body may turn out to be malformed.
     queueMicrotask(() => void this.serve(local))
   }
 
@@ -155,7 +158,7 @@ export class LocalServer {
   }
 }
 
-/** The target in origin-form, or the response to a request that no port takes. */
+/** Validates a request. Returns its origin-form target, or an error response. */
 function targetOf({ head, expectation }: Http1Request): string | LocalReply {
   const { protocol, method, target, fields } = head
   if (method === 'CONNECT') return badRequest('CONNECT is not supported')

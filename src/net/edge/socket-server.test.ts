@@ -5,7 +5,10 @@ import { createSocketServer } from './socket-server.ts'
 
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
 
-/** Sends the pieces one by one. Returns the protocol, and all bytes that its reader got. */
+/**
+ * Sends the chunks one by one. Returns the detected protocol and all bytes that its handler
+ * received.
+ */
 async function reading(pieces: readonly string[]): Promise<[protocol: string, bytes: string]> {
   let decided: (read: [string, Socket]) => void = () => {}
   const read = new Promise<[string, Socket]>((resolve) => (decided = resolve))
@@ -40,7 +43,7 @@ test.each([
   ['in one piece', [`${PREFACE}frames`]],
   ['in two pieces', [PREFACE.slice(0, 9), `${PREFACE.slice(9)}frames`]],
   ['in pieces of one byte', `${PREFACE}frames`.split('')],
-])('createSocketServer: a preface %s begins HTTP/2', async (_name, pieces) => {
+])('createSocketServer: a preface %s selects HTTP/2', async (_name, pieces) => {
   expect(await reading(pieces)).toEqual(['HTTP/2', `${PREFACE}frames`])
 })
 

@@ -8,13 +8,13 @@ import { type AlpnChallenges, alpnChallengeStep } from '../tls/alpn-challenges.t
 import { type HandshakeFailure, handshakeFailure } from '../tls/handshake-failure.ts'
 import type { ServerTls } from '../tls/server-tls.ts'
 
-/** The first bytes of every HTTP/2 connection (RFC 9113 §3.4). No HTTP/1.1 request begins so. */
+/** The HTTP/2 connection preface (RFC 9113 §3.4). No HTTP/1.1 request starts with it. */
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 
-/** How long the rest of a preface may take; the connection is then treated as HTTP/1.1. */
+/** How long to wait for the rest of a partial preface before falling back to HTTP/1.1. */
 const PREFACE_MS = 2_000
 
-/** The TLS of a port, and the callback for failed handshakes. */
+/** A port's TLS configuration, and its callback for failed handshakes. */
 export interface PortSecurity {
   readonly tls: ServerTls
   readonly challenges?: AlpnChallenges
@@ -22,18 +22,18 @@ export interface PortSecurity {
 }
 
 export interface SocketServerOptions {
-  /** The port speaks TLS. */
+  /** Enables TLS on the port. */
   readonly security: PortSecurity | undefined
-  /** How long a TLS handshake may take, in milliseconds; 0 is no limit. */
+  /** The TLS handshake timeout; 0 sets no limit. */
   readonly handshakeMs: number
   readonly http1: (socket: Socket) => void
-  /** Undefined: the port has no HTTP/2. */
+  /** Undefined if HTTP/2 is disabled on the port. */
   readonly http2: ((socket: Socket) => void) | undefined
 }
 
 /**
- * A server that passes on each connection by its protocol. TLS clients choose HTTP/2 by ALPN,
- * others by their first bytes, which stay in the socket.
+ * Creates a server that dispatches each connection by protocol. HTTP/2 is detected by ALPN on TLS
+ * connections, and otherwise by peeking at the first bytes.
  */
 export function createSocketServer(options: SocketServerOptions): Server {
   const { security, handshakeMs, http1, http2 } = options
@@ -59,7 +59,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
 }
 
 /**
- * Keeps the certificate of a TLS server up to date, handles failed handshakes, and allows half-open
+ * Keeps a TLS server's certificate up to date, handles failed handshakes, and allows half-open
  * connections after the handshake.
  */
 function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
@@ -78,7 +78,10 @@ function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void
   })
 }
 
-/** Tells whether a connection begins with the preface of HTTP/2, as soon as that is known. */
+/**
+ * Peeks at a connection and calls back as soon as it is known whether it starts with the HTTP/2
+ * preface.
+ */
 function readPreface(socket: Socket, decided: (isHttp2: boolean) => void): void {
   let first: Buffer = Buffer.alloc(0)
   readFirstBytes(socket, {

@@ -4,7 +4,7 @@ import { badRequest, requestError, type LocalReply } from '../http/local-reply.t
 const MALFORMED = badRequest('malformed request')
 const INVALID_FIELD = badRequest('invalid header field')
 
-/** The response to each violation of a request. Those of responses cannot occur here. */
+/** The error response for each violation. Response-only violations cannot occur here. */
 const RESPONSES = {
   'head-too-large': requestError(431, 'request head too large'),
   'too-many-fields': requestError(431, 'too many header fields'),

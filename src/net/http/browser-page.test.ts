@@ -19,11 +19,11 @@ test.each([
   ['a script that asks for HTML', 'GET', [...HTML, 'Sec-Fetch-Mode', 'cors'], false],
   ['the client of Java', 'GET', ['Accept', 'text/html, image/gif, image/jpeg, */*; q=.2'], false],
   ['curl', 'GET', ['Accept', '*/*'], false],
-])('whether it is a page navigation: %s', (_, method, fields, expected) => {
+])('detects page navigations: %s', (_, method, fields, expected) => {
   expect(isPageNavigation(method, fields)).toBe(expected)
 })
 
-test('programs keep JSON, and browsers get a page with the same status and fields', () => {
+test('API clients get JSON, and browsers get a page with the same status and headers', () => {
   const refusal = { ...requestError(429, 'too many requests'), fields: { 'Retry-After': '1' } }
   expect(forClient(refusal, ['Accept', '*/*'])).toBe(refusal)
   const page = forClient(refusal, NAVIGATION)
@@ -33,20 +33,20 @@ test('programs keep JSON, and browsers get a page with the same status and field
   expect(String(body)).toContain('429 Too Many Requests: too many requests')
 })
 
-test('a page for 401 keeps the challenge', () => {
+test('a 401 page keeps the WWW-Authenticate challenge', () => {
   const refusal = requestError(401, 'missing authorization')
   const basic = { ...refusal, fields: { 'WWW-Authenticate': 'Basic realm="a"' } }
   expect(forClient(refusal, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Bearer')
   expect(forClient(basic, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Basic realm="a"')
 })
 
-test('a page shows internal addresses only where JSON does', () => {
+test('a page reveals internal addresses only if the JSON response would', () => {
   const failed = { ...ERROR_REPLIES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
   expect(forClient(failed, NAVIGATION).body).not.toContain('10.0.0.7')
   expect(forClient({ ...failed, showsDetail: true }, NAVIGATION).body).toContain('10.0.0.7')
 })
 
-test('texts stay text', () => {
+test('all page content is HTML-escaped', () => {
   const text = `"'><script>&`
   const link = { href: text, text }
   const { body } = browserPage({ status: 403, title: text, text, link, note: text })

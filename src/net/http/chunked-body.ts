@@ -3,14 +3,12 @@ import { formatFieldLines } from '../../http1/head/field-lines.ts'
 import type { Fields } from '../../http/fields.ts'
 import { encodeLatin1 } from './latin1.ts'
 
-/**
- * Chunks up to this size are copied into one piece with their framing: one write instead of three.
- */
+/** Chunks up to this size are copied into one buffer with their framing, to save two writes. */
 const JOIN_BYTES_MAX = 16 * 1024
 
 const TAIL = encodeLatin1(CHUNK_TAIL)
 
-/** Encodes bytes of a body as a chunk (RFC 9112 §7.1). The pieces must be sent in order. */
+/** Encodes body data as a chunk (RFC 9112 §7.1). The returned buffers must be sent in order. */
 export function encodeChunk(bytes: Uint8Array): Uint8Array[] {
   const pieces = [encodeLatin1(chunkLead(bytes.length)), bytes, TAIL]
   return bytes.length <= JOIN_BYTES_MAX ? [Buffer.concat(pieces)] : pieces
@@ -21,7 +19,7 @@ export function encodeLastChunk(trailers: Fields): Buffer {
   return encodeLatin1(lastChunk(trailers))
 }
 
-/** Encodes a trailer section that follows a body with a length. */
+/** Encodes a trailer section that follows a Content-Length body. */
 export function encodeTrailers(trailers: Fields): Buffer {
   return encodeLatin1(`${formatFieldLines(trailers)}\r\n`)
 }

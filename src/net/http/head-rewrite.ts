@@ -12,14 +12,14 @@ export interface HeadRewriteSettings {
 }
 
 export interface RewrittenService {
-  /** As `ownHost` returns it. */
+  /** The service's own Host value, as returned by `formatServiceHost`. */
   readonly host: string
-  /** Precedes every request's path. */
+  /** The prefix added to every request path. */
   readonly basePath: string
   readonly logger: { warn(message: string, fields: Record<string, unknown>): void } | undefined
 }
 
-/** The Host with which a client next to the service would ask it. */
+/** Returns the Host header that a client would send when calling the service directly. */
 export function ownHost(address: SocketAddress, isTls: boolean): string {
   if ('path' in address) return 'localhost'
   return formatHostPort(address).replace(isTls ? /:443$/ : /:80$/, '')
@@ -29,17 +29,17 @@ export function isHostHeader(text: string): boolean {
   return text !== '' && isHost(text)
 }
 
-/** A URL with an authority, whose scheme may be left out (RFC 3986 §4.2). */
+/** Matches an absolute or scheme-relative URL (RFC 3986 §4.2). */
 const LOCATION = /^(https?:)?\/\/([^/?#]*)(.*)$/i
 
-/** Changes the heads between a listener and its HTTP service: Host, redirects and other fields. */
+/** Rewrites headers between a listener and its HTTP service: Host, Location and custom rules. */
 export class HeadRewrite {
   private readonly service: RewrittenService
   private readonly hostHeader: string
   private readonly requests: HeaderRules
   private readonly responses: HeaderRules
 
-  /** Undefined when the settings change nothing. */
+  /** Returns undefined if the settings require no rewriting. */
   static of(settings: HeadRewriteSettings, service: RewrittenService): HeadRewrite | undefined {
     const hasRules = [settings.requestHeaders, settings.responseHeaders].some(
       ({ set, setFromFile, remove }) => set.length + setFromFile.length + remove.length > 0,
@@ -50,29 +50,32 @@ export class HeadRewrite {
 
   private constructor(settings: HeadRewriteSettings, service: RewrittenService) {
     const unreadable = (reason: string): void =>
-      service.logger?.warn('the file of a header is invalid; its last value stays', { reason })
+      service.logger?.warn('header file is invalid; keeping the previous value', { reason })
     this.service = service
     this.hostHeader = settings.hostHeader
     this.requests = new HeaderRules(settings.requestHeaders, unreadable)
     this.responses = new HeaderRules(settings.responseHeaders, unreadable)
   }
 
-  /** The fields of a request for the service. */
+  /** Returns the request headers to send to the service. */
   request(method: string, fields: Readonly<Fields>): Fields {
     const { requests, hostHeader, service } = this
-    // The response to TRACE would show the values to the client (RFC 9110 §9.3.8).
+    // A TRACE response would echo the injected values back to the client (RFC 9110 §9.3.8).
     const changed = method === 'TRACE' ? requests.without(fields) : requests.apply(fields)
     if (hostHeader === 'preserve') return changed
     return withValues(changed, 'host', () => (hostHeader === 'rewrite' ? service.host : hostHeader))
   }
 
-  /** The fields of a response for the client. `asked`: those of its request, unchanged. */
+  /**
+   * Returns the response headers for the client. `requestHeaders` are the original, unmodified
+   * ones.
+   */
   response(fields: Readonly<Fields>, asked: Readonly<Fields>): Fields {
     if (this.hostHeader !== 'rewrite') return this.responses.apply(fields)
     return this.responses.apply(withValues(fields, 'location', (url) => this.publicUrl(url, asked)))
   }
 
-  /** The URL by which the client reaches a URL of the service; others stay as they are. */
+  /** Maps a URL that points at the service to its public URL. Other URLs are returned unchanged. */
   private publicUrl(url: string, asked: Readonly<Fields>): string {
     const { host, basePath } = this.service
     const [, scheme = '', authority = '', rest = ''] = LOCATION.exec(url) ?? []
@@ -88,7 +91,7 @@ export class HeadRewrite {
   }
 }
 
-/** Several proxies make a list; its first member is about the client. */
+/** Returns the first item of a list header. In a proxy chain, that item describes the client. */
 function firstOf(fields: Readonly<Fields>, lowerName: string): string | undefined {
   return fieldValue(fields, lowerName)?.split(',', 1)[0]?.trim()
 }

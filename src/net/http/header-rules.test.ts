@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { HeaderRules } from './header-rules.ts'
 
-test('HeaderRules: a value is sent without its outer blanks', () => {
+test('HeaderRules: trims whitespace around a value', () => {
   const rules = new HeaderRules({ set: [['a', ' b c\t']], setFromFile: [], remove: [] }, () => {})
   expect(rules.apply([])).toEqual(['a', 'b c'])
 })

@@ -5,16 +5,16 @@ import type { Fields } from '../../http/fields.ts'
 import { HOP_BY_HOP_FIELDS } from '../../http/hop-by-hop.ts'
 import { describeError } from '../../std/errors.ts'
 
-/** Changes to the fields of a head. */
+/** Header modifications to apply to a request or response. */
 export interface HeaderChanges {
-  /** Names and values; they replace the fields of those names. */
+  /** Headers to set, replacing any existing ones with the same name. */
   readonly set: readonly (readonly [name: string, value: string])[]
-  /** Names, and the paths of files that hold the values. */
+  /** Headers to set, with each value read from a file. */
   readonly setFromFile: readonly (readonly [name: string, path: string])[]
   readonly remove: readonly string[]
 }
 
-/** Fields that frame a message, concern one connection (RFC 9110 §7.6.1), or end loops. */
+/** Headers that rules cannot change: framing, hop-by-hop (RFC 9110 §7.6.1) and loop detection. */
 const FIXED: ReadonlySet<string> = new Set([
   ...HOP_BY_HOP_FIELDS,
   'cdn-loop',
@@ -26,23 +26,23 @@ const FIXED: ReadonlySet<string> = new Set([
 ])
 
 const VALUE_BYTES_MAX = 16 * 1024
-/** How long a value is used before its file is read again. */
+/** How long a value from a file is cached before the file is read again. */
 const FILE_AGE_MS = 1_000
 
-/** Why no rule may have this name. What is no name may be a secret, and is not repeated. */
+/** Validates a rule's header name. An invalid name is not echoed, since it could be a secret. */
 export function headerNameError(name: string): string | undefined {
   if (!isToken(name)) return 'a header name is invalid'
-  if (keyOf(name) === 'host') return 'Host has a setting of its own, the host header'
+  if (keyOf(name) === 'host') return 'Host cannot be changed here: use the host header setting'
   return FIXED.has(keyOf(name)) ? `${name} cannot be changed: Piko manages it` : undefined
 }
 
-/** Why a field cannot have this value, without repeating it. */
+/** Validates a header value. The error message never includes the value. */
 export function headerValueError(value: string): string | undefined {
   if (value.length > VALUE_BYTES_MAX) return 'is longer than 16 KiB'
   return /^[\t -~]*$/.test(value) ? undefined : 'is not one line of printable ASCII'
 }
 
-/** The value in a file, without blanks and line breaks around it. */
+/** Reads a header value from a file, trimming surrounding whitespace. */
 export function readHeaderFile(path: string): { value: string } | { error: string } {
   try {
     const stats = statSync(path)
@@ -56,17 +56,17 @@ export function readHeaderFile(path: string): { value: string } | { error: strin
   }
 }
 
-/** Applies valid HeaderChanges to heads. */
+/** Applies validated HeaderChanges to headers. */
 export class HeaderRules {
   private readonly dropped: ReadonlySet<string>
   private readonly changes: HeaderChanges
   private readonly unreadable: (error: string) => void
-  /** By path: the last valid value. */
+  /** The last valid value read from each file, by path. */
   private readonly fileValues = new Map<string, string>()
   private lastErrors = ''
   private readMs = 0
 
-  /** `unreadable` hears of files that have become invalid. Their last values stay in use. */
+  /** `onFileError` is called when files become invalid. Their last valid values stay in use. */
   constructor(changes: HeaderChanges, unreadable: (error: string) => void) {
     const { set, setFromFile, remove } = changes
     this.dropped = new Set(
@@ -77,7 +77,7 @@ export class HeaderRules {
     this.readFiles()
   }
 
-  /** The fields without those that a rule names. */
+  /** Removes all headers that any rule sets or removes. */
   without(fields: Readonly<Fields>): Fields {
     const kept: Fields = []
     for (let i = 0; i < fields.length; i += 2) {
@@ -90,7 +90,7 @@ export class HeaderRules {
   apply(fields: Readonly<Fields>): Fields {
     const { set, setFromFile } = this.changes
     const changed = this.without(fields)
-    // Outer blanks are no part of a value, and make a message of HTTP/2 malformed.
+    // Surrounding whitespace is not part of a value, and would make an HTTP/2 message malformed.
     for (const [name, value] of set) changed.push(name, value.trim())
     if (performance.now() - this.readMs >= FILE_AGE_MS) this.readFiles()
     for (const [name, path] of setFromFile) {
@@ -114,7 +114,10 @@ export class HeaderRules {
   }
 }
 
-/** Servers with CGI variables read `X_User` as `X-User` (RFC 3875 §4.1.18). */
+/**
+ * Normalizes a header name for comparison. CGI-style servers treat `X_User` like `X-User` (RFC 3875
+ * §4.1.18).
+ */
 function keyOf(name: string): string {
   return name.toLowerCase().replaceAll(/[^a-z0-9]/g, '-')
 }

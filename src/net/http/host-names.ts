@@ -4,15 +4,15 @@ import { isIpAddress } from '../../std/host-port.ts'
 import { parseDomain } from './host-pattern.ts'
 
 /**
- * Suffixes under which no attacker can register a name that resolves to a node: localhost (RFC 6761
- * §6.3), and the private names of Kubernetes and ICANN.
+ * Suffixes under which an attacker cannot register a name: localhost (RFC 6761 §6.3), and the
+ * private-use domains of Kubernetes and ICANN.
  */
 const PRIVATE_SUFFIXES = ['.localhost', '.svc', '.cluster.local', '.internal'] as const
 
 /**
- * The names under which a port is reachable. They protect against DNS rebinding: if `evil.example`
- * resolves to the port’s address, a browser takes the port for the server of that page. Only the
- * Host of its requests reveals it.
+ * An allowlist of Host values for a port, which protects against DNS rebinding. If `evil.example`
+ * resolves to the port's address, a browser treats the port as that site's origin, and only the
+ * Host header reveals the attack.
  */
 export class HostNames {
   private readonly names: ReadonlySet<string>
@@ -20,8 +20,8 @@ export class HostNames {
   private readonly isAny: boolean
 
   /**
-   * `listed` are names, suffixes like `.example.com`, or `*` for every name. `own` are further
-   * names of this machine and its ports.
+   * `configured` holds host names, suffixes like `.example.com`, or `*` for any name. `localNames`
+   * holds additional names of this machine and its ports.
    */
   constructor(listed: readonly string[], own: readonly string[] = []) {
     const all = listed.flatMap((name) => entryOf(name) ?? [])
@@ -31,8 +31,8 @@ export class HostNames {
   }
 
   /**
-   * Whether the value of a Host field names the port. IP addresses always do, because a page with
-   * DNS rebinding has a name, and so do names without a dot, which the public DNS does not have.
+   * Whether a Host header value is allowed. IP addresses always are, because DNS rebinding needs a
+   * name. So are names without a dot, which do not exist in public DNS.
    */
   includes(host: string): boolean {
     const name = hostNameOf(host)

@@ -12,7 +12,7 @@ test.each([
   ['localhost', 'localhost'],
   ['10.0.0.7', '10.0.0.7'],
   ['10.7', '10.7'],
-])('parseHostPattern: %s is read as %s', (text, value) => {
+])('parseHostPattern: normalizes %s to %s', (text, value) => {
   expect(parseHostPattern(text)).toBe(value)
 })
 
@@ -26,11 +26,11 @@ test.each([
   'b%C3%BCcher.example',
   `${'a'.repeat(64)}.example.com`,
   `${'a.'.repeat(127)}com`,
-])('parseHostPattern: %s is refused', (text) => {
+])('parseHostPattern: rejects %s', (text) => {
   expect(parseHostPattern(text)).toBeUndefined()
 })
 
-test('hostPattern: a port is refused with the reason', () => {
+test('hostPattern: rejects a host with a port, and explains why', () => {
   expect(hostPattern({ help: 'A host.' }).parse('app.example.com:8443', 'host')).toEqual({
     refused: 'host has a port: a host counts on every port',
   })

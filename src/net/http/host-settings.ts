@@ -7,7 +7,7 @@ import {
 } from '../../config/schema/field.ts'
 import { parseHostPattern } from './host-pattern.ts'
 
-/** A host name, or all names directly below a domain; the value is that of parseHostPattern. */
+/** A setting that holds a host name or single-level wildcard, normalized by `parseHostPattern`. */
 export function hostPattern(options: FieldOptions<string> & Declared): Field<string> {
   const kind: Kind<string> = {
     type: 'host',

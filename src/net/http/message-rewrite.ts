@@ -10,34 +10,34 @@ import { mendResponseHead } from '../../http1/response-mending.ts'
 import type { HeadRewrite } from './head-rewrite.ts'
 import { decodeLatin1, encodeLatin1 } from './latin1.ts'
 
-/** Nodes accept heads of up to 1 MiB and add their own fields. */
+/** Nodes accept heads of up to 1 MiB and then add their own headers. */
 const HEAD_BYTES_MAX = (1024 + 16) * 1024
 const NOTHING = new Uint8Array(0)
 const NO_READER = { data: (): void => {}, end: (): void => {} }
 
 export interface RequestRewriteHandler {
-  /** The new head. */
+  /** Receives the rewritten head. */
   head(bytes: Uint8Array): void
-  /** Received bytes that pass unchanged. */
+  /** Receives input that is forwarded unchanged. */
   data(bytes: Uint8Array): void
-  /** So many received bytes were the old head. */
+  /** Reports how many input bytes were consumed as part of the original head. */
   used(byteCount: number): void
   refused(reason: string): void
 }
 
 /**
- * Rewrites the head of one request in a stream of bytes. Bytes that follow it pass only after
- * a 101: as another request they would evade the rules.
+ * Rewrites the head of a single request in a byte stream. Data after the request is forwarded only
+ * after a 101, because a second request would bypass the rules.
  */
 export class RequestRewrite {
   private readonly rewrite: HeadRewrite
   private readonly handler: RequestRewriteHandler
   private readonly heads = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
   private body: BodyDecoder | undefined
-  /** At most one window. Undefined after a 101. */
+  /** Data held back after the request, at most one flow-control window. Undefined after a 101. */
   private after: Uint8Array[] | undefined = []
   private isUpgrade = false
-  /** As the client sent them. */
+  /** The original request headers, before rewriting. */
   fields: Fields = []
 
   constructor(rewrite: HeadRewrite, handler: RequestRewriteHandler) {
@@ -96,7 +96,7 @@ export interface ResponseRewriteHandler {
   refused(reason: string): void
 }
 
-/** Rewrites the final head of one response in a stream of bytes. */
+/** Rewrites the final head of a single response in a byte stream. */
 export class ResponseRewrite {
   private readonly rewrite: (fields: Fields) => Fields
   private readonly handler: ResponseRewriteHandler
@@ -108,7 +108,7 @@ export class ResponseRewrite {
     this.handler = handler
   }
 
-  /** Returns the bytes to pass on. */
+  /** Returns the bytes to forward. */
   push(bytes: Uint8Array): Uint8Array {
     const passed: Uint8Array[] = []
     let rest = bytes
@@ -117,7 +117,7 @@ export class ResponseRewrite {
     return passed.length === 0 ? rest : Buffer.concat([...passed, rest])
   }
 
-  /** Adds a head that is complete to `passed`; returns the bytes after it. */
+  /** Appends the head to `output` if it is complete. Returns the bytes after it. */
   private readHead(heads: HeadReader, bytes: Uint8Array, passed: Uint8Array[]): Uint8Array {
     const progress = heads.push(bytes)
     if (progress.kind === 'more') return NOTHING

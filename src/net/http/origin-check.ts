@@ -7,36 +7,36 @@ import { parseHostPattern } from './host-pattern.ts'
 /** An origin (RFC 6454 §6.2): a scheme, a host, and a port unless it is the default. */
 interface Origin {
   readonly scheme: string
-  /** In lower case, without the default port of the scheme. */
+  /** Lowercased, and without the scheme's default port. */
   readonly host: string
 }
 
-/** The parts of a request that tell which page sent it. */
+/** The parts of a request that identify the page that sent it. */
 type PageRequest = Pick<IncomingMessage, 'rawHeaders' | 'socket'>
 
 export interface OriginCheckOptions {
-  /** Origins of other sites whose pages are allowed. `*` is all of them. */
+  /** The allowed cross-site origins. `*` allows all. */
   readonly allowed: readonly string[]
   /** The name of the setting, for messages. */
   readonly setting: string
-  /** The names of this machine. */
+  /** The host names of this machine. */
   readonly hosts: HostNames
-  /** A page was refused. */
+  /** Called when a request is rejected. */
   readonly refused: () => void
 }
 
-/** Fields that a proxy before the port adds. Browsers do not let pages set them. */
+/** Headers added by a reverse proxy. Browsers do not let pages set them. */
 const FORWARDING_FIELDS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'via']
 
 /**
- * Decides which web pages may open a WebSocket to a port. Browsers let every page open one to any
- * address, also within a private network, and name the page in `Origin` only (RFC 6455 §10.2).
- * Programs send no Origin and are always allowed.
+ * Validates the `Origin` of WebSocket handshakes. Browsers let any page open a WebSocket to any
+ * address, even in a private network, and identify the page only in `Origin` (RFC 6455 §10.2).
+ * Non-browser clients send no Origin and are always allowed.
  *
- *     no Origin                        a program: allowed
- *     Origin’s host is the Host        a page of this port: allowed, unless it uses DNS rebinding
+ *     no Origin                        not a browser: allowed
+ *     Origin's host equals Host        same origin: allowed, unless it is DNS rebinding
  *     listed, or the list has `*`      allowed
- *     anything else, `null` included   refused
+ *     anything else, including `null`  rejected
  */
 export class OriginCheck {
   private readonly options: OriginCheckOptions
@@ -52,16 +52,16 @@ export class OriginCheck {
     this.allowed = allowedSet(allowed)
   }
 
-  /** The reason why a handshake is refused; undefined if it is allowed. */
+  /** Returns the reason for rejecting a handshake, or undefined if it is allowed. */
   refusal(request: PageRequest): string | undefined {
     const origins = fieldValues(request.rawHeaders, 'origin')
     if (origins.length === 0 || this.allowed.has('*')) return undefined
-    const reason = origins.length > 1 ? 'more than one origin' : this.reason(request, origins[0])
+    const reason = origins.length > 1 ? 'more than one origin' : this.check(request, origins[0])
     if (reason !== undefined) this.options.refused()
     return reason
   }
 
-  private reason(request: PageRequest, text = ''): string | undefined {
+  private check(request: PageRequest, text = ''): string | undefined {
     const origin = parseOrigin(text)
     if (origin !== undefined && this.allowed.has(formatOrigin(origin))) return undefined
     const isOwn = origin !== undefined && origin.host === hostOf(request, origin.scheme)
@@ -71,8 +71,8 @@ export class OriginCheck {
   }
 
   /**
-   * Whether the page uses DNS rebinding to this machine: a browser on this machine connected over
-   * loopback without a proxy, with a name that this machine does not have.
+   * Detects DNS rebinding: a local browser connected over loopback, without a proxy, using a host
+   * name that does not belong to this machine.
    */
   private isRebound({ socket, rawHeaders }: PageRequest, host: string): boolean {
     if (!isLoopback(socket.localAddress ?? '') || this.options.hosts.includes(host)) return false
@@ -80,7 +80,7 @@ export class OriginCheck {
   }
 }
 
-/** Whether a proxy has passed the request on. */
+/** Whether the request came through a proxy. */
 export function isForwarded(rawHeaders: Readonly<Fields>): boolean {
   return FORWARDING_FIELDS.some((name) => fieldCount(rawHeaders, name) > 0)
 }
@@ -104,7 +104,7 @@ const DEFAULT_PORTS: ReadonlyMap<string, string> = new Map([
 function parseOrigin(text: string): Origin | undefined {
   const [, scheme, host] = ORIGIN.exec(text.toLowerCase()) ?? []
   if (scheme === undefined || host === undefined) return undefined
-  // Browsers send an international name in its ASCII form.
+  // Browsers send internationalized names as Punycode.
   const ascii = host.replace(
     /^[^:]*/,
     (name) => (/[^ -~]/.test(name) && parseHostPattern(name)) || name,
@@ -126,8 +126,8 @@ function allowedSet(allowed: readonly string[]): ReadonlySet<string> {
 }
 
 /**
- * The host of the request. The scheme of the page determines the default port, because TLS may end
- * at a proxy.
+ * Returns the normalized Host header. The default port is taken from the page's scheme, because a
+ * proxy may have terminated TLS.
  */
 function hostOf({ rawHeaders }: PageRequest, scheme: string): string {
   return withoutDefaultPort((fieldValue(rawHeaders, 'host') ?? '').toLowerCase(), scheme)

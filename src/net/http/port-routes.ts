@@ -10,7 +10,7 @@ const ENROLLMENT_ROUTE = /^\/piko\/v1\/enroll(?:$|\?)/
 export const INSTALL_SCRIPT_PATH = '/piko/v1/install.sh'
 export const DOWNLOAD_PATH = '/piko/v1/download/'
 
-/** The routes that exist on one port only, with the programs that use them. */
+/** Routes that exist on only one port, and who uses them (for the error message). */
 const ROUTES: readonly (readonly [route: RegExp, port: PortName, users: string])[] = [
   [LISTENER_ROUTES, 'upstream', 'agents and SDK listeners use'],
   [ENROLLMENT_ROUTE, 'upstream', 'agents enroll at'],
@@ -21,8 +21,8 @@ const ROUTES: readonly (readonly [route: RegExp, port: PortName, users: string])
 const DEFAULT_PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003 } as const
 
 /**
- * The response to a request that was sent to the wrong port of a node: it names both ports, so that
- * the user knows which URL to correct. Undefined when the path does not belong to another port.
+ * Returns a 404 for a request sent to the wrong port of a node. The message names both ports, so
+ * the user knows which URL to fix. Returns undefined if the path does not belong to another port.
  */
 export function wrongPortResponse(port: PortName, path: string): LocalReply | undefined {
   const [, right, users] = ROUTES.find(([route]) => route.test(path)) ?? []
@@ -31,12 +31,12 @@ export function wrongPortResponse(port: PortName, path: string): LocalReply | un
   return { status: 404, error, kind: 'request' }
 }
 
-/** Whether the path is one at which listeners register, or get their tokens. */
+/** Whether the path is used for listener registration or enrollment. */
 export function isListenerPath(path: string): boolean {
   return LISTENER_ROUTES.test(path) || isEnrollmentPath(path)
 }
 
-/** Whether the path is one at which nodes hand out the program. */
+/** Whether the path serves a Piko download or the install script. */
 export function isDownloadPath(path: string): boolean {
   return path.startsWith(DOWNLOAD_PATH) || path.split('?')[0] === INSTALL_SCRIPT_PATH
 }
@@ -46,33 +46,35 @@ export function isEnrollmentPath(path: string): boolean {
 }
 
 /**
- * A refusal of the proxy port that names the port. Services may have any path, so the proxy port
- * cannot respond with `wrongPortResponse`.
+ * Tags an error response with a header that identifies the proxy port. That port cannot use
+ * `wrongPortResponse`, because any path may belong to a service.
  */
 export function ofProxyPort(refusal: LocalReply): LocalReply {
   return { ...refusal, fields: { ...refusal.fields, [PORT_FIELD]: 'proxy' } }
 }
 
-/** `upstream port (8001 by default)` */
+/** Describes a port, for example `upstream port (8001 by default)`. */
 export function portWithDefault(port: PortName): string {
   return `${port} port (${DEFAULT_PORTS[port]} by default)`
 }
 
-/** The response of the gossip port to HTTP. */
+/** The gossip port's response to an HTTP request. */
 export const GOSSIP_PORT_RESPONSE: LocalReply = {
   status: 404,
   error: 'this is the gossip port; only nodes connect to it',
   kind: 'request',
 }
 
-/** Errors that only the proxy port of a node responds with, here and in the Go Piko. */
+/** Errors that only a node's proxy port returns, both here and in the Go Piko. */
 const PROXY_ERRORS: ReadonlySet<string> = new Set([
   'missing endpoint id',
   'no available upstreams',
   'ambiguous endpoint',
 ])
 
-/** The port of a node that responded with this error; undefined when the error does not tell. */
+/**
+ * Infers which port of a node returned an error. Returns undefined if that cannot be determined.
+ */
 export function portOfError({
   error,
   isFromProxyPort = false,

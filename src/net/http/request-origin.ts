@@ -2,13 +2,12 @@ import type { IncomingMessage } from 'node:http'
 import { isLoopback } from '../../std/host-port.ts'
 import { isForwarded } from './origin-check.ts'
 
-/** The parts of a request that tell where it comes from. */
+/** The parts of a request that indicate where it came from. */
 export type OriginRequest = Pick<IncomingMessage, 'headers' | 'rawHeaders'>
 
 /**
- * Whether a program on this machine sent the request, if the port is bound to a loopback address.
- * The address of the sender alone does not prove that: everything that comes through a proxy on
- * this machine has a loopback address.
+ * For a port bound to loopback: whether the request came from a local client. The peer address
+ * alone is not enough, because requests through a local reverse proxy also come from loopback.
  */
 export function isLocalRequest({ headers, rawHeaders }: OriginRequest): boolean {
   const name = (headers.host ?? '').replace(/:\d*$/, '').replace(/^\[(.*)\]$/, '$1')
@@ -16,8 +15,8 @@ export function isLocalRequest({ headers, rawHeaders }: OriginRequest): boolean 
 }
 
 /**
- * Whether a page of another site sent the request. Browsers tell by `Sec-Fetch-Site`, where the
- * port has TLS or is local, else by `Origin`. Programs send neither.
+ * Whether a browser sent the request from another origin. Browsers indicate this with
+ * `Sec-Fetch-Site` on TLS or local ports, and otherwise with `Origin`. Other clients send neither.
  */
 export function isOfForeignPage({ headers }: OriginRequest): boolean {
   const { origin, host = '', 'sec-fetch-site': site } = headers

@@ -11,7 +11,7 @@ const file = (text: string, hash: string) => ({
 
 const FILES = { 'index.html': file('the page', 'h1'), 'app-NEW1.js': file('the program', 'h2') }
 
-/** Serves the files; returns a client whose path is the name of a file. */
+/** Serves the files, and returns a function that fetches one by name. */
 async function serve(files: ConstructorParameters<typeof StaticPages>[0]) {
   const pages = new StaticPages(files)
   const server = new LocalServer({
@@ -25,7 +25,7 @@ async function serve(files: ConstructorParameters<typeof StaticPages>[0]) {
     fetch(`http://127.0.0.1:${port}/${name}`, init)
 }
 
-test('StaticPages: the page is checked each time, its files are kept for good', async () => {
+test('StaticPages: index.html is revalidated on every load, and hashed assets are cached as immutable', async () => {
   const get = await serve(FILES)
   const page = await get('')
   expect(await page.text()).toBe('the page')
@@ -36,27 +36,27 @@ test('StaticPages: the page is checked each time, its files are kept for good', 
   expect(program.headers.get('cache-control')).toContain('immutable')
 })
 
-test('StaticPages: a client that has the file gets no body', async () => {
+test('StaticPages: a matching If-None-Match gets a 304', async () => {
   const get = await serve(FILES)
   const { status } = await get('', { headers: { 'if-none-match': '"h0", "h1"' } })
   expect(status).toBe(304)
 })
 
-test.each(['identity', 'gzip;q=0', 'br, gzip'])('StaticPages: for %s', async (encodings) => {
+test.each(['identity', 'gzip;q=0', 'br, gzip'])('StaticPages: negotiates gzip for Accept-Encoding: %s', async (encodings) => {
   const get = await serve(FILES)
   const response = await get('', { headers: { 'accept-encoding': encodings } })
   expect(response.headers.get('content-encoding')).toBe(encodings === 'br, gzip' ? 'gzip' : null)
   expect(await response.text()).toBe('the page')
 })
 
-test('StaticPages: a page of another version gets this version of its file, for once', async () => {
+test("StaticPages: a request for another version's asset gets this version's file, uncached", async () => {
   const get = await serve(FILES)
   const response = await get('app-OLD1.js')
   expect(await response.text()).toBe('the program')
   expect(response.headers.get('cache-control')).toBe('no-cache')
 })
 
-test('StaticPages: what is not there, and what cannot be done', async () => {
+test('StaticPages: returns errors for an unknown file, a POST and a missing build', async () => {
   const get = await serve(FILES)
   expect((await get('other')).status).toBe(404)
   expect((await get('', { method: 'POST' })).status).toBe(405)

@@ -2,16 +2,18 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { gunzipSync } from 'node:zlib'
 import { localReply, requestError, type LocalReply } from './local-reply.ts'
 
-/** A file as it is served. */
+/** A static asset, ready to serve. */
 export interface StaticFile {
   readonly contentType: string
-  /** Differs whenever the content does. */
+  /** A hash of the content, used as the ETag. */
   readonly hash: string
-  /** The content: compressed with gzip, in base64. */
+  /** The gzipped content, base64-encoded. */
   readonly gzip: string
 }
 
-/** The pages load their own files and talk to their own port: nothing else, and no inline code. */
+/**
+ * A Content Security Policy that allows only same-origin assets and requests, and no inline code.
+ */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -35,15 +37,15 @@ const SECURITY_FIELDS = {
 
 const A_YEAR = 'public, max-age=31536000, immutable'
 
-/** `app-4F2K.js`: the name changes with the content. */
+/** Matches a content-hashed file name, such as `app-4F2K.js`. */
 const HASHED_NAME = /^([a-z]+)-[A-Z0-9]+(\.[a-z]+)$/
 
 const TAKES_GZIP = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/
 
-/** The folder of a port's pages. */
+/** The URL prefix of a port's web UI. */
 export const PAGES_PATH = '/ui/'
 
-/** Leads a browser to the pages. The location is relative, for proxies that add a path. */
+/** Redirects to the web UI. The location is relative, to support proxies that add a path prefix. */
 export const TO_PAGES = localReply(302, { location: 'ui/' })
 
 interface FileRequest {
@@ -52,15 +54,16 @@ interface FileRequest {
 }
 
 /**
- * Serves the files of a web page: compressed, with an ETag, and with a policy under which a browser
- * loads nothing from elsewhere. Names that contain a hash are cached for good.
+ * Serves a web UI's static files with gzip, ETags and a strict Content Security Policy. Files with
+ * a content hash in their name are cached as immutable.
  *
- * During an upgrade, a page of one node may ask another one for its files. A node then sends its
- * own version of the file, uncached: any version of the program runs in any version of the page.
+ * During a rolling upgrade, a page served by one node may request its assets from another. That
+ * node then serves its own version of the file, uncached, because any version of the script works
+ * with any version of the page.
  */
 export class StaticPages {
   private readonly files: ReadonlyMap<string, StaticFile>
-  /** The files by their names without the hash. */
+  /** The same files, keyed by name without the content hash. */
   private readonly current: ReadonlyMap<string, StaticFile>
 
   constructor(files: Readonly<Record<string, StaticFile>>) {
@@ -70,7 +73,7 @@ export class StaticPages {
     )
   }
 
-  /** The response to a request for the file `name`; '' is the page itself. */
+  /** Serves the file `name`. An empty name means index.html. */
   respond({ method, headers }: FileRequest, name: string): LocalReply {
     if (method !== 'GET' && method !== 'HEAD') {
       return { ...requestError(405, 'this path has GET only'), fields: { Allow: 'GET, HEAD' } }

@@ -1,12 +1,12 @@
 import { isObject, jsonOf } from '../../std/shape.ts'
 
 /**
- * The claims of a JSON Web Token (RFC 7519 §3), or none when it is malformed. The signature is not
- * checked: the claims prove nothing unless the caller has verified the token.
+ * Returns the claims of a JWT (RFC 7519 §3), or an empty object if it is malformed. The signature
+ * is not checked, so the claims cannot be trusted unless the caller has verified the token.
  */
 export function unverifiedClaims(token: string): Readonly<Record<string, unknown>> {
   const payload = Buffer.from(token.split('.', 2)[1] ?? '', 'base64url').toString()
-  // The verifier skips a byte order mark, and both must read the same claims.
+  // The verifier skips a byte order mark, so do the same to see identical claims.
   const claims = jsonOf(payload.replace(/^\uFEFF/, ''))
   return isObject(claims) ? claims : {}
 }

@@ -3,7 +3,7 @@ import { text } from '../../config/schema/text-fields.ts'
 import { isHostPattern } from './host-names.ts'
 import { isOriginPattern } from './origin-check.ts'
 
-/** The origins whose pages may open WebSockets at a port, besides the port's own pages. */
+/** A setting that lists the cross-site origins allowed to open WebSockets to a port. */
 export const allowedOrigins = (opens: string) =>
   list({
     ifEmpty: 'harmless',
@@ -15,17 +15,17 @@ export const allowedOrigins = (opens: string) =>
     }),
     reload: true,
     help:
-      `Origins of web pages that may ${opens}, as in https://app.example.com; * is every page ` +
-      'of the web. Pages of the port’s own host may, and programs, which send no Origin.',
+      `Origins that may ${opens}, such as https://app.example.com; * allows any origin. ` +
+        'Same-origin pages and non-browser clients, which send no Origin, are always allowed.',
   })
 
-/** The names under which a port is reachable. */
+/** A setting that lists the allowed Host values of a port. */
 export const hostNames = (options: { help: string }) =>
   list({
     of: text({
       ifEmpty: 'harmless',
       help: 'A host name.',
-      allowed: 'a name as piko.example.com, .example.com for all names below it, or *',
+      allowed: 'a host name such as piko.example.com, .example.com for all its subdomains, or *',
       check: (name) => (isHostPattern(name) ? undefined : 'not a host name'),
     }),
     ifEmpty: 'harmless',

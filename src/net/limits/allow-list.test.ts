@@ -33,7 +33,7 @@ test.each([
   ['*.corp.example:443', 'a.b.corp.example:443', false],
   ['*.corp.example:443', 'acorp.example:443', false],
   ['10.0.0.7', '10.0.0.7:22', false],
-])('AllowList: %s lists %s: %s', (entry, target, isListed) => {
+])('AllowList: %s matches %s: %s', (entry, target, isListed) => {
   expect(new AllowList([entry]).lists(parseTarget(target))).toBe(isListed)
 })
 
@@ -51,7 +51,7 @@ test.each([
   expect(new AllowList(entries).permits({ host: 'db.corp', port: 22 }, address)).toBe(isPermitted)
 })
 
-test('AllowList: a network has the addresses that it has for Node', () => {
+test("AllowList: CIDR matching agrees with Node's", () => {
   const inTen = fc.nat(2 ** 24 - 1).map((low) => 10 * 2 ** 24 + low)
   const text = (value) => [24, 16, 8, 0].map((shift) => (value >> shift) & 255).join('.')
   fc.assert(
@@ -79,6 +79,6 @@ test.each([
   ['10.0.0.*:22', 'neither'],
   ['0.0.0.0:22', 'no host has'],
   ['localhost:22', 'write 127.0.0.1'],
-])('allowEntryMistake: %s', (entry, mistake) => {
+])('validateAllowEntry: rejects %s', (entry, mistake) => {
   expect(allowEntryMistake(entry)).toContain(mistake)
 })

@@ -3,7 +3,7 @@ import { type List, list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { ALLOW_FORMS, allowEntryMistake } from './allow-list.ts'
 
-/** A setting with the entries of an AllowList. */
+/** A setting that holds AllowList entries. */
 export function allowList(options: FieldOptions<readonly string[]> & Declared): List<string> {
   const of = text({
     ifEmpty: 'harmless',

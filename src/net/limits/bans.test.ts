@@ -3,7 +3,7 @@ import { BanList, Strikes } from './bans.ts'
 
 const FIRST_MS = 10_000
 
-test('BanList: a ban ends after its time, and the address stays on record as long again', () => {
+test('BanList: a ban expires, and the IP then stays on probation for the same duration', () => {
   const list = new BanList(FIRST_MS)
   expect(list.leftMs('a', 0)).toBe(0)
   list.ban('a', 0)
@@ -27,13 +27,13 @@ test('BanList: a repeated ban lasts twice as long, up to eight times the first',
   expect(list.leftMs('a', nowMs + 80_000)).toBe(FIRST_MS)
 })
 
-test('BanList: beyond ten thousand addresses the oldest ban is forgotten', () => {
+test('BanList: evicts the oldest ban above 10,000 IPs', () => {
   const list = new BanList(FIRST_MS)
   for (let i = 0; i <= 10_000; i++) list.ban(`${i}`, 0)
   expect([list.leftMs('0', 0), list.leftMs('1', 0)]).toEqual([0, FIRST_MS])
 })
 
-test('Strikes: each address has its own count, which starts anew after a second', () => {
+test('Strikes: counts per IP, and resets after a second', () => {
   const strikes = new Strikes()
   expect([0, 1, 2].map((ms) => strikes.note('a', 10_000 + ms))).toEqual([1, 2, 3])
   expect(strikes.note('b', 10_003)).toBe(1)

@@ -4,30 +4,31 @@ import type { NetworkSet } from './network-set.ts'
 import { Tarpit } from './tarpit.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 
-/** Malformed heads that an address may send in a second, and the same for an address on record. */
+/** Malformed heads allowed per IP per second. The limit is lower for a recently banned IP. */
 const BROKEN_HEADS_MAX = 20
 const BROKEN_HEADS_MAX_ON_RECORD = 5
 
 /**
- * Invalid tokens that an address may send in a second. The bound is higher because a client whose
- * token became invalid by a change of keys retries for a while; an expired token is not counted.
+ * Invalid tokens allowed per IP per second. This limit is higher, because a client whose token was
+ * invalidated by a key rotation keeps retrying for a while. Expired tokens are not counted.
  */
 const BAD_TOKENS_MAX = 100
 const BAD_TOKENS_MAX_ON_RECORD = 25
 
 export interface BansOptions {
-  /** How long a first ban lasts, in milliseconds; 0 turns bans off. */
+  /** The duration of a first ban; 0 disables bans. */
   readonly banMs: number
   /** Addresses that are never banned. */
   readonly exempt: NetworkSet
-  /** The most connections of banned addresses that are held; further ones are closed. */
+  /** Maximum number of connections kept in the tarpit. Additional ones are closed. */
   readonly heldMax: number
-  /** Is told of each new ban. */
+  /** Called for each new ban. */
   readonly banned?: ((address: string) => void) | undefined
 }
 
 /**
- * Bans addresses that flood a port: their new connections are held without a response for a while.
+ * Temporarily bans IPs that flood a port. Their new connections are tarpitted: held open but never
+ * answered.
  */
 export class Bans {
   private readonly options: BansOptions
@@ -44,30 +45,30 @@ export class Bans {
     this.tarpit = new Tarpit(options.heldMax)
   }
 
-  /** Takes changed limits. Present bans keep their length. */
+  /** Applies new limits. Existing bans keep their duration. */
   configure({ banMs, heldMax }: Pick<BansOptions, 'banMs' | 'heldMax'>): void {
     this.banMs = banMs
     this.banList.firstMs = banMs
     this.tarpit.heldMax = heldMax
   }
 
-  /** Bans an address: its new connections are held. Its open connections stay. */
+  /** Bans an IP. Its new connections are tarpitted; existing ones are unaffected. */
   ban(address: string): void {
     if (this.canBan(address)) this.add(address, performance.now())
   }
 
-  /** Takes a ban that another process has made, and tells nobody of it. */
+  /** Applies a ban issued by another process, without calling `onBan`. */
   adopt(address: string): void {
     if (this.canBan(address)) this.banList.ban(address, performance.now())
   }
 
-  /** The time that is left of the address's ban; 0 without one. */
+  /** Returns the time remaining on the IP's ban, or 0 if it is not banned. */
   leftMs(address: string): number {
     return this.banList.leftMs(address, performance.now())
   }
 
   /**
-   * Counts a head that is too large or not HTTP. True when the address has sent too many and is now
+   * Records an oversized or malformed head. Returns true if the IP is over the limit and now
    * banned.
    */
   sentBrokenHead(address: string): boolean {
@@ -75,17 +76,14 @@ export class Bans {
   }
 
   /**
-   * Counts a token that is malformed or signed with an unknown key. True when the address is now
+   * Records a token that is malformed or signed with an unknown key. Returns true if the IP is now
    * banned.
    */
   sentBadToken(address: string): boolean {
     return this.strike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_RECORD])
   }
 
-  /**
-   * Holds a new connection until the end of its address's ban; false when the address is not
-   * banned.
-   */
+  /** If the IP is banned, tarpits the connection until the ban expires and returns true. */
   holds(socket: Socket, address: string): boolean {
     const leftMs = this.leftMs(address)
     if (leftMs === 0) return false
@@ -93,17 +91,17 @@ export class Bans {
     return true
   }
 
-  /** The addresses that are banned now, with the end of each ban. */
+  /** Returns the currently banned IPs and their remaining time. */
   list(): readonly BannedAddress[] {
     return this.banList.all(performance.now())
   }
 
-  /** Lifts the ban of an address; whether it had one. Connections that are held stay so. */
+  /** Lifts a ban, and returns whether there was one. Tarpitted connections are not released. */
   lift(address: string): boolean {
     return this.banList.lift(address, performance.now())
   }
 
-  /** Closes the connections that are held. */
+  /** Closes all tarpitted connections. */
   close(): void {
     this.tarpit.empty()
   }
@@ -132,16 +130,15 @@ export class Bans {
   }
 }
 
-/** The most addresses on record; beyond it, the oldest ban is forgotten. */
+/** Maximum number of tracked IPs. Above it, the oldest ban is evicted. */
 const REMEMBERED_MAX = 10_000
 
 /** The longest ban, as a multiple of the first one. */
 const LENGTH_FACTOR_MAX = 8
 
-/** An address that is banned. */
 export interface BannedAddress {
   readonly address: string
-  /** How much of the ban is left. */
+  /** The time until the ban expires. */
   readonly leftMs: number
 }
 
@@ -151,13 +148,13 @@ interface Ban {
 }
 
 /**
- * The banned addresses, and those whose ban ended recently. An address stays on record after its
- * ban for as long as the ban lasted; a new ban within that time lasts twice as long.
+ * Tracks current and recently expired bans. After a ban expires, the IP is on probation for the
+ * same duration again. A new ban during probation lasts twice as long.
  */
 export class BanList {
-  /** How long a first ban lasts. */
+  /** The duration of a first ban. */
   firstMs: number
-  /** By address, in the order of the bans. */
+  /** Keyed by IP, oldest ban first. */
   private readonly bans = new BoundedMap<string, Ban>(REMEMBERED_MAX)
 
   constructor(firstMs: number) {
@@ -165,7 +162,8 @@ export class BanList {
   }
 
   /**
-   * Does nothing while the address is banned: what was in flight already must not lengthen the ban.
+   * Bans an IP. Does nothing if it is already banned, so that in-flight requests do not extend the
+   * ban.
    */
   ban(address: string, nowMs: number): void {
     if (this.leftMs(address, nowMs) > 0) return
@@ -178,7 +176,7 @@ export class BanList {
     this.bans.set(address, { untilMs: nowMs + lengthMs, lengthMs })
   }
 
-  /** The time that is left of the address's ban; 0 without one. */
+  /** Returns the time remaining on the IP's ban, or 0 if it is not banned. */
   leftMs(address: string, nowMs: number): number {
     const { untilMs } = this.onRecord(address, nowMs) ?? { untilMs: 0 }
     return Math.max(untilMs - nowMs, 0)
@@ -209,12 +207,12 @@ export class BanList {
   }
 }
 
-/** Counts the violations of each address, within windows of a second. */
+/** Counts violations per IP in fixed one-second windows. */
 export class Strikes {
   private readonly counts = new Map<string, number>()
   private readonly all = new WindowCounter()
 
-  /** Counts a violation and returns how many there were in this window. */
+  /** Records a violation and returns the IP's count in the current window. */
   note(address: string, nowMs: number): number {
     if (this.all.add(nowMs) === 1) this.counts.clear()
     const count = (this.counts.get(address) ?? 0) + 1

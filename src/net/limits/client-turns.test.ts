@@ -10,12 +10,12 @@ test.each([
   ['192.0.2.1', '192.0.2.2', false],
   ['2001:db8::1', '2001:db8::2', true],
   ['10.0.0.1', '10.0.0.1', false],
-])('ClientTurns: connections of %s and %s have one share: %s', (one, other, isSame) => {
+])('ClientQuotas: connections from %s and %s share a quota: %s', (one, other, isSame) => {
   const turns = new ClientTurns(new NetworkSet(['10.0.0.0/8']))
   expect(turns.shareOf(from(one)) === turns.shareOf(from(other))).toBe(isSame)
 })
 
-test('ClientTurns: forgets a client with its last connection', () => {
+test('ClientQuotas: forgets a client when its last connection closes', () => {
   const turns = new ClientTurns(new NetworkSet([]))
   const [first, second, third] = [from('192.0.2.1'), from('192.0.2.1'), from('192.0.2.1')]
   const share = turns.shareOf(first)

@@ -5,12 +5,12 @@ import { peerAddress } from '../socket/peer-address.ts'
 import type { NetworkSet } from './network-set.ts'
 
 /**
- * The shares of the event loop that the clients of a port have. All connections of a client have
- * one together. An exempt address stands for many clients, so each of its connections has its own.
+ * Assigns event-loop quotas to a port's clients. All connections from one client share a quota. An
+ * exempt IP represents many clients, so each of its connections gets its own.
  */
 export class ClientTurns {
   private readonly exempt: NetworkSet
-  private readonly clients = new Map<string, { readonly share: TurnShare; users: number }>()
+  private readonly clients = new Map<string, { readonly quota: TurnShare; refs: number }>()
 
   constructor(exempt: NetworkSet) {
     this.exempt = exempt
@@ -20,13 +20,13 @@ export class ClientTurns {
     const address = peerAddress(socket)
     if (address === '' || socket.destroyed || this.exempt.includes(address)) return new TurnShare()
     const network = clientNetwork(address)
-    const client = this.clients.get(network) ?? { share: new TurnShare(), users: 0 }
+    const client = this.clients.get(network) ?? { quota: new TurnShare(), refs: 0 }
     this.clients.set(network, client)
-    client.users += 1
+    client.refs += 1
     socket.once('close', () => {
-      client.users -= 1
-      if (client.users === 0) this.clients.delete(network)
+      client.refs -= 1
+      if (client.refs === 0) this.clients.delete(network)
     })
-    return client.share
+    return client.quota
   }
 }

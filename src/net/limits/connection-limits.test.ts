@@ -45,7 +45,7 @@ async function come(server: Server): Promise<{ socket: Socket; heard: Promise<st
   return { socket, heard }
 }
 
-test('changed limits hold for the next connection', async () => {
+test('new limits apply to the next connection', async () => {
   const { server, exceeded, limits } = await guarded({ max: 0, maxPerAddress: 1 })
   const first = await come(server)
   limits.configure({ max: 0, maxPerAddress: 2 })
@@ -59,7 +59,7 @@ test('changed limits hold for the next connection', async () => {
   expect(first.socket.destroyed).toBe(false)
 })
 
-test('a connection above the limit per address is refused; a closed one makes room', async () => {
+test('a connection over the per-IP limit is refused, and closing one frees a slot', async () => {
   const { server, exceeded } = await guarded({ max: 0, maxPerAddress: 1 })
   const first = await come(server)
   const second = await come(server)
@@ -80,7 +80,7 @@ test('exempt addresses are not counted', async () => {
   expect(exceeded).toEqual([])
 })
 
-test('a banned address is held without a response until its ban is over', async () => {
+test('a connection from a banned IP is tarpitted until the ban expires', async () => {
   const banMs = 50
   const { server, exceeded, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs })
   const bannedMs = performance.now()
@@ -97,7 +97,7 @@ test('a banned address is held without a response until its ban is over', async 
   expect(performance.now() - bannedMs).toBeGreaterThanOrEqual(banMs)
 })
 
-test('banned connections above the number that is held are closed at once', async () => {
+test('connections from banned IPs are closed immediately when the tarpit is full', async () => {
   const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   bans.ban('127.0.0.1')
   const held = await come(server)
@@ -107,7 +107,7 @@ test('banned connections above the number that is held are closed at once', asyn
   expect(await held.heard).toBe('')
 })
 
-test('closing the port closes the connections that are held', async () => {
+test('closing the port closes tarpitted connections', async () => {
   const { server, bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   bans.ban('127.0.0.1')
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
@@ -118,7 +118,7 @@ test('closing the port closes the connections that are held', async () => {
   expect(await closed).toEqual([false])
 })
 
-test('too many malformed heads are a flood', async () => {
+test('too many malformed heads trigger a ban', async () => {
   const { bans, exceeded, server } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   const floods = Array.from({ length: 21 }, () => bans.sentBrokenHead('127.0.0.1'))
   expect(floods.lastIndexOf(false)).toBe(19)
@@ -127,14 +127,14 @@ test('too many malformed heads are a flood', async () => {
   expect(exceeded).toEqual(['flood_ban'])
 })
 
-test('soon after a ban fewer malformed heads are a flood', async () => {
+test('fewer malformed heads trigger a ban while the IP is on probation', async () => {
   const { bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   bans.ban('127.0.0.1')
   const floods = Array.from({ length: 6 }, () => bans.sentBrokenHead('127.0.0.1'))
   expect(floods).toEqual([false, false, false, false, false, true])
 })
 
-test('earlier connection listeners receive only connections within the limits', async () => {
+test('previously registered connection listeners receive only connections within the limits', async () => {
   const server = createServer()
   let readCount = 0
   server.on('connection', () => (readCount += 1))

@@ -10,13 +10,13 @@ import { SilentConnections } from './first-byte-wait.ts'
 import { PerTurnQueue } from './per-turn-queue.ts'
 
 /**
- * The garbage that an accepted connection counts for. It uses about half as much JavaScript heap,
- * most of which becomes garbage at once. Counting it makes a flood of connections trigger short
- * collections early, before one long collection delays requests.
+ * The garbage attributed to each accepted connection. A connection uses about half this much
+ * JavaScript heap, most of which is garbage immediately. Counting it makes a connection flood
+ * trigger short GCs early, instead of one long GC that delays requests.
  */
 const CONNECTION_BYTES = 65_536
 
-/** The limits that can refuse a connection; the label of the metric. */
+/** The limits that can cause a connection to be refused. Used as a metric label. */
 export type ConnectionLimit =
   | 'max_connections'
   | 'max_connections_per_address'
@@ -24,40 +24,42 @@ export type ConnectionLimit =
   | 'open_files'
 
 export interface ConnectionLimitsOptions {
-  /** Open connections; 0 is no limit. */
+  /** Maximum open connections; 0 means unlimited. */
   readonly max: number
-  /** Keeps the last descriptors of the process for other ports. */
+  /** Reserves the process's last file descriptors for other ports. */
   readonly reserve?: DescriptorReserve | undefined
-  /** Open connections from one address; 0 is no limit. */
+  /** Maximum open connections per client IP; 0 means unlimited. */
   readonly maxPerAddress: number
-  /** Addresses without a limit per address and without bans: load balancers, private networks. */
+  /**
+   * IPs exempt from the per-IP limit and from bans, such as load balancers and private networks.
+   */
   readonly exempt: NetworkSet
   readonly bans?: Bans
-  /** Is told of the garbage that each connection leaves. */
+  /** Notified of the garbage that each connection creates. */
   readonly youngGc?: YoungGenerationGc
   readonly exceeded: (limit: ConnectionLimit, address: string) => void
 }
 
-/** Takes a connection that nothing was read from. `ended` is to be called at its end. */
+/** Takes over a connection that has not been read from. Must call `onClose` when it closes. */
 export type HandOver = (socket: Socket, ended: () => void) => void
 
-/** The limits' view of the port. */
+/** The per-port settings and callbacks that ConnectionLimits needs. */
 export interface LimitedPort {
-  /** Takes the connections within the limits in place of the server, for another process. */
+  /** If set, admitted connections are passed to another process instead of the server. */
   readonly handOver?: HandOver | undefined
 
-  /** The response to a connection above the limit per address; not sent on a TLS port. */
+  /** The raw response for connections over the per-IP limit. Not sent on TLS ports. */
   readonly refusal: string
-  /** How long a new connection may send nothing, in milliseconds; 0 is no limit. */
+  /** The timeout for the first byte of a new connection; 0 disables it. */
   readonly silenceMs: () => number
   /**
-   * A connection sent nothing in time and is closed without a response: clients open spare
-   * connections.
+   * Called when the first-byte timeout expires. The connection is closed without a response,
+   * because clients often open spare connections.
    */
   readonly wasSilent: (address: string) => void
   /**
-   * Learns from the first bytes who the client is, if a load balancer connected for it, or closes
-   * the connection. `next` gets whether the address of the socket is another one now.
+   * Reads the real client address from a load balancer's PROXY protocol header, or closes the
+   * connection. `next` is told whether the socket's peer address was replaced.
    */
   readonly introduce?: Introduction | undefined
 }
@@ -66,17 +68,17 @@ type BarePort = Pick<LimitedPort, 'handOver' | 'introduce'>
 
 export type Introduction = (socket: Socket, next: (isProxied: boolean) => void) => void
 
-/** Limits the connections of one port, in total and per address. */
+/** Limits a port's connections, both in total and per client IP. */
 export class ConnectionLimits {
   private readonly options: ConnectionLimitsOptions
   private max: number
   private maxPerAddress: number
-  /** The server, whose operating system closes the connections above `max`. */
+  /** The server, which itself drops connections above `max` right after accepting them. */
   private server: Server | undefined
   private silent: SilentConnections | undefined
   private readonly countByAddress = new Map<string, number>()
   private openCount = 0
-  /** Open connections that another port serves. The server still counts them. */
+  /** Open connections that were moved to another port. The server still counts them. */
   private movedCount = 0
   private emptySinceMs = performance.now()
   private emptied: (() => void) | undefined
@@ -87,19 +89,19 @@ export class ConnectionLimits {
     this.maxPerAddress = options.maxPerAddress
   }
 
-  /** Takes changed limits. Open connections stay. */
+  /** Applies new limits. Existing connections are unaffected. */
   configure({ max, maxPerAddress }: Pick<ConnectionLimitsOptions, 'max' | 'maxPerAddress'>): void {
     this.max = max
     this.maxPerAddress = maxPerAddress
     this.limitServer()
   }
 
-  /** When the port had a connection last. A new port counts as just used. */
+  /** When the port last had an open connection, or when it was created if it never had one. */
   get lastUsedMs(): number {
     return this.openCount > 0 ? performance.now() : this.emptySinceMs
   }
 
-  /** Resolves when the port has no connection. */
+  /** Resolves once the port has no open connections. */
   async untilEmpty(): Promise<void> {
     if (this.openCount === 0) return
     await new Promise<void>((resolve) => {
@@ -108,9 +110,9 @@ export class ConnectionLimits {
   }
 
   /**
-   * Puts itself before the server's present `connection` listeners: they receive only connections
-   * within the limits that have sent a first byte, a few per turn of the event loop. A connection
-   * above a limit is closed before any of its bytes is read.
+   * Wraps the server's current `connection` listeners. They then receive only connections that are
+   * within the limits and have sent their first byte, a few per event-loop iteration. A connection
+   * over a limit is closed without reading from it.
    */
   limit(server: Server, port: LimitedPort): void {
     const { exceeded } = this.options
@@ -141,17 +143,17 @@ export class ConnectionLimits {
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
       if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
-      this.count(socket)
+      this.track(socket)
       socket.once(MOVED, () => this.moved(socket))
       if (!this.isWithinLimits(socket, refusal)) return
       this.options.youngGc?.add(CONNECTION_BYTES)
-      // The socket may fail while it waits and has no other error listener.
+      // A waiting socket may fail before anything else has added an error listener.
       socket.on('error', destroyIt)
       silent.add(socket)
     })
   }
 
-  /** Limits a port whose connections go to another process before anything is read from them. */
+  /** Applies the limits on a port whose connections are passed, unread, to another process. */
   private handOver(server: Server, refusal: string, handOver: HandOver): void {
     Object.assign(server, { pauseOnConnect: true })
     server.removeAllListeners('connection')
@@ -162,8 +164,8 @@ export class ConnectionLimits {
   }
 
   /**
-   * Limits a connection of a further port, whose client speaks no HTTP and may wait for its server
-   * to speak first. `next` is called if this process serves it.
+   * Applies the limits to a raw TCP connection on an additional port, where the client may wait for
+   * the server to speak first. Calls `next` if this process should serve the connection.
    */
   acceptBare(socket: Socket, { handOver, introduce }: BarePort, next: () => void): void {
     if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
@@ -177,23 +179,26 @@ export class ConnectionLimits {
     })
   }
 
-  /** Counts a connection that the server has not limited. False: it is refused or held. */
+  /**
+   * Applies all limits to a connection that the server has not limited itself. Returns false if it
+   * was refused or tarpitted.
+   */
   admit(socket: Socket, refusal: string): boolean {
     if (this.max > 0 && this.openCount >= this.max) {
       this.options.exceeded('max_connections', peerAddress(socket))
       socket.destroy()
       return false
     }
-    this.count(socket)
+    this.track(socket)
     return this.isWithinLimits(socket, refusal)
   }
 
-  /** The port closes: connections that have sent nothing are ended. */
+  /** Closes connections that have not sent anything yet. Call when the port shuts down. */
   close(): void {
     this.silent?.close()
   }
 
-  private count(socket: Socket): void {
+  private track(socket: Socket): void {
     this.openCount += 1
     whenGone(socket, () => {
       this.openCount -= 1
@@ -211,14 +216,14 @@ export class ConnectionLimits {
     })
   }
 
-  /** The operating system's socket is closed before a Socket is made of it. */
+  /** Sets `maxConnections`, so Node drops excess connections before creating a Socket for them. */
   private limitServer(): void {
     if (this.server === undefined) return
     const maxConnections = this.max === 0 ? undefined : this.max + this.movedCount
     Object.assign(this.server, { maxConnections })
   }
 
-  /** The descriptor is reserved for other ports. */
+  /** Closes a connection that was given one of the reserved file descriptors. */
   private closeForReserve(socket: Socket): void {
     this.options.exceeded('open_files', peerAddress(socket))
     socket.on('error', destroyIt)
@@ -256,7 +261,10 @@ export class ConnectionLimits {
   }
 }
 
-/** The connection lives on when this process closes its descriptor. */
+/**
+ * Passes a socket to another process. The connection outlives the local descriptor, so the `close`
+ * listeners run only when that process reports the close.
+ */
 function give(socket: Socket, handOver: HandOver): void {
   const watchers = socket.rawListeners('close')
   socket.removeAllListeners('close')

@@ -1,30 +1,27 @@
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 
-/**
- * Descriptors that are kept for the ports that must work when all others are in use: the admin
- * port.
- */
+/** File descriptors reserved so that the admin port keeps working when all others are in use. */
 const RESERVED = 32
-/** At most this share of a small limit is kept: one in eight. */
+/** With a low limit, at most one in this many descriptors is reserved. */
 const SHARE = 8
 
 /**
- * Detects that the process has nearly no descriptors left. At the limit the operating system closes
- * connections by itself: clients see a reset, and the program gets no event. A new descriptor is
- * the lowest free number, so a number near the limit means that nearly all below it are in use.
+ * Detects that the process is about to run out of file descriptors. At the limit, connections are
+ * dropped silently: clients see a reset, and the process gets no event. New descriptors always take
+ * the lowest free number, so a number near the limit means that almost all are in use.
  */
 export class DescriptorReserve {
   private readonly first: number
 
-  /** `limit`: how many descriptors the process may open. */
+  /** `limit` is the maximum number of file descriptors that the process may open. */
   constructor(limit: number = openFilesLimit()) {
     this.first = limit - Math.min(RESERVED, Math.floor(limit / SHARE))
   }
 
-  /** Whether the socket is one of the last that the process may open. */
+  /** Whether the socket's file descriptor is in the reserved range. */
   isTakenBy(socket: Socket): boolean {
-    // Node has no public name for the descriptor; without one, nothing is reserved.
+    // Node has no public API for the descriptor. If it is unavailable, nothing is reserved.
     const { _handle: handle } = socket as Socket & { _handle?: { fd?: number } | null }
     return (handle?.fd ?? -1) >= this.first
   }

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { SilentConnections } from './first-byte-wait.ts'
 
-/** A port that records the events of the class, in order. */
+/** Starts a server that records the SilentConnections callbacks in order. */
 async function listening(silenceMs: () => number) {
   const told: string[] = []
   let heard = (): void => {}
@@ -33,7 +33,7 @@ async function listening(silenceMs: () => number) {
   return { told, silent, come, spoken }
 }
 
-test('SilentConnections: the first bytes of a connection are readable in `spoke`', async () => {
+test('SilentConnections: the first bytes are still readable in `onFirstByte`', async () => {
   const { told, silent, come, spoken } = await listening(() => 0)
   const { client, socket } = await come()
   expect(told).toEqual([])
@@ -45,7 +45,7 @@ test('SilentConnections: the first bytes of a connection are readable in `spoke`
   expect(socket.destroyed).toBe(false)
 })
 
-test('a connection that sends nothing in time is closed', async () => {
+test('a connection that sends nothing before the timeout is closed', async () => {
   const silenceMs = 50
   const { told, come } = await listening(() => silenceMs)
   const fromMs = performance.now()
@@ -56,7 +56,7 @@ test('a connection that sends nothing in time is closed', async () => {
   expect(told).toEqual(all.map(() => 'expired'))
 })
 
-test('a silent connection stays once the limit is removed', async () => {
+test('a silent connection stays open after the timeout is disabled', async () => {
   const limit = { silenceMs: 20, asked: (): void => {} }
   const { told, come } = await listening(() => {
     limit.asked()
@@ -70,7 +70,7 @@ test('a silent connection stays once the limit is removed', async () => {
   expect(socket.destroyed).toBe(false)
 })
 
-test('a connection that closes without a byte causes no event', async () => {
+test('a connection that closes without sending anything triggers no callback', async () => {
   const { told, come } = await listening(() => 60_000)
   const ended = await come()
   ended.client.end()
@@ -82,7 +82,7 @@ test('a connection that closes without a byte causes no event', async () => {
   expect(told).toEqual([])
 })
 
-test('close ends all silent connections', async () => {
+test('close() destroys all silent connections', async () => {
   const { told, silent, come } = await listening(() => 60_000)
   const { client } = await come()
   silent.close()

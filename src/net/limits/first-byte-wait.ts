@@ -1,28 +1,28 @@
 import type { Socket } from 'node:net'
 
 /**
- * The pause between two closes of silent connections. Closing them all at once would bring all
- * reconnects at once; a silent connection costs little while it stays.
+ * The delay between closing timed-out connections. Closing them all at once would cause a reconnect
+ * storm, and a silent connection costs little to keep.
  */
 const EXPIRED_EVERY_MS = 10
 
 export interface SilentConnectionsOptions {
-  /** How long a client may take to send the first byte, in milliseconds; 0 is no limit. */
+  /** The timeout for a client's first byte; 0 disables it. */
   readonly silenceMs: () => number
-  /** The first bytes have arrived; they are still in the socket. */
+  /** Called when the first bytes arrive. They remain buffered in the socket. */
   readonly spoke: (socket: Socket) => void
-  /** Nothing arrived in time: the socket is about to be closed. */
+  /** Called on timeout, just before the socket is closed. */
   readonly expired: (socket: Socket) => void
 }
 
 /**
- * Holds new connections until their first byte, as the operating system's `TCP_DEFER_ACCEPT` does:
- * a parser or TLS handshake is created only for a connection that sends something. Ten thousand
- * silent connections so cost half the memory and time, and they are closed one by one.
+ * Holds new connections until their first byte arrives, like `TCP_DEFER_ACCEPT`, so that a parser
+ * or TLS handshake is set up only for connections that send something. This halves the memory and
+ * time that ten thousand silent connections cost. Timed-out connections are closed one at a time.
  */
 export class SilentConnections {
   private readonly options: SilentConnectionsOptions
-  /** When each connection was accepted, in milliseconds, the oldest first. */
+  /** The accept time of each connection, oldest first. */
   private readonly sinceMs = new Map<Socket, number>()
   private timer: NodeJS.Timeout | undefined
 
@@ -30,7 +30,7 @@ export class SilentConnections {
     this.options = options
   }
 
-  /** Waits for the first byte of a connection that has no reader yet. */
+  /** Waits for the first byte on a socket that has no reader yet. */
   add(socket: Socket): void {
     this.sinceMs.set(socket, performance.now())
     socket.once('readable', () => this.becameReadable(socket))
@@ -45,7 +45,7 @@ export class SilentConnections {
 
   private becameReadable(socket: Socket): void {
     if (!this.sinceMs.delete(socket)) return
-    // The end of the stream is a `readable` event, too.
+    // EOF also triggers a `readable` event.
     if (socket.readableLength > 0) this.options.spoke(socket)
     else socket.destroy()
   }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { NetworkSet, isNetwork } from './network-set.ts'
 
-test('addresses and networks of both families are included', () => {
+test('matches IPv4 and IPv6 addresses and CIDR ranges', () => {
   const trusted = new NetworkSet(['10.0.0.0/8', '192.168.1.7', 'fd00::/8', '::1'])
   for (const address of ['10.255.0.1', '192.168.1.7', 'fd12::3', '::1']) {
     expect([address, trusted.includes(address)]).toEqual([address, true])
@@ -16,7 +16,7 @@ test('an empty set includes no address', () => {
 })
 
 test.each(['10.0.0.0/8', '0.0.0.0/0', '1.2.3.4/32', '1.2.3.4', '::/0', '::1/128', 'fd00::'])(
-  '%s is a network',
+  '%s is a valid IP or CIDR range',
   (text) => {
     expect(isNetwork(text)).toBe(true)
     expect(() => new NetworkSet([text])).not.toThrow()
@@ -24,7 +24,7 @@ test.each(['10.0.0.0/8', '0.0.0.0/0', '1.2.3.4/32', '1.2.3.4', '::/0', '::1/128'
 )
 
 test.each(['', '10.0.0.0/33', '::/129', '10.0.0/8', 'a.example', '1.2.3.4/', '1.2.3.4/8/8', '/8'])(
-  '"%s" is not a network',
+  '"%s" is not a valid IP or CIDR range',
   (text) => {
     expect(isNetwork(text)).toBe(false)
   },

@@ -1,25 +1,25 @@
 import { BlockList, isIP } from 'node:net'
 import { BoundedMap } from '../../std/bounded-map.ts'
 
-/** How many addresses a set remembers. */
+/** Maximum number of cached lookup results. */
 const KNOWN_MAX = 1_024
 
-/** A set of IPv4 and IPv6 addresses and networks. */
+/** A set of IPv4 and IPv6 addresses and CIDR ranges. */
 export class NetworkSet {
   private networks = new BlockList()
   private isEmpty = true
-  /** Results by address: a lookup in the networks costs several microseconds. */
-  private readonly known = new BoundedMap<string, boolean>(KNOWN_MAX)
+  /** Caches results by address, because a BlockList lookup takes several microseconds. */
+  private readonly cache = new BoundedMap<string, boolean>(KNOWN_MAX)
 
-  /** `networks` are addresses, or networks as `10.0.0.0/8`; they are valid (see `isNetwork`). */
+  /** `cidrs` must be valid IP addresses or CIDR ranges, such as `10.0.0.0/8` (see `isIpOrCidr`). */
   constructor(networks: readonly string[]) {
     this.replace(networks)
   }
 
-  /** Takes other networks in place of the present ones. */
+  /** Replaces the contents of the set. */
   replace(networks: readonly string[]): void {
     this.networks = new BlockList()
-    this.known.clear()
+    this.cache.clear()
     this.isEmpty = networks.length === 0
     for (const network of networks) {
       const [address = '', prefix] = network.split('/')
@@ -31,15 +31,15 @@ export class NetworkSet {
 
   includes(address: string): boolean {
     if (this.isEmpty) return false
-    const known = this.known.get(address)
+    const known = this.cache.get(address)
     if (known !== undefined) return known
     const isIncluded = this.networks.check(address, familyOf(address))
-    this.known.set(address, isIncluded)
+    this.cache.set(address, isIncluded)
     return isIncluded
   }
 }
 
-/** Whether `text` is an address or a network in prefix notation. */
+/** Whether `text` is an IP address or CIDR range. */
 export function isNetwork(text: string): boolean {
   const match = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text)
   if (match === null) return false
@@ -47,7 +47,7 @@ export function isNetwork(text: string): boolean {
   return version !== 0 && Number(match[2] ?? 0) <= (version === 4 ? 32 : 128)
 }
 
-/** Whether some address is in both lists. Two networks overlap only if one contains the other. */
+/** Whether two CIDR lists overlap. Two ranges overlap only if one contains the other. */
 export function overlaps(left: readonly string[], right: readonly string[]): boolean {
   if (left.length === 0 || right.length === 0) return false
   const hasOneOf = (set: NetworkSet, networks: readonly string[]): boolean =>

@@ -20,7 +20,7 @@ function setUp(onPass: (item: string, queue: PerTurnQueue<string>) => void = () 
   return { passed, queue, nextTick }
 }
 
-test('a few items pass at once, the others a few per turn, in order', () => {
+test('handles a few items immediately, and the rest in order in small batches', () => {
   const { passed, queue, nextTick } = setUp()
   for (const item of 'abcdefghij') queue.enqueue(item)
   const after = [passed.join('')]
@@ -30,7 +30,7 @@ test('a few items pass at once, the others a few per turn, in order', () => {
   expect(passed.at(-1)).toBe('k')
 })
 
-test('an item that arrives while others wait is queued behind them', () => {
+test('an item that arrives while others are waiting is queued after them', () => {
   const { passed, queue, nextTick } = setUp((item, again) => {
     if (item === 'e') again.enqueue('z')
   })

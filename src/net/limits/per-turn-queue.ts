@@ -1,23 +1,23 @@
 const ITEMS_PER_TURN = 4
 
-/** Between two throttled turns: 400 items pass in a second. */
+/** The delay between throttled batches, which allows 400 items per second. */
 const THROTTLED_TURN_MS = 10
 
 type Wait = (turn: () => void) => void
 
 /**
- * Spaces out closes of abusive connections: clients that reconnect at once then arrive spaced out,
- * too.
+ * A scheduler that paces the closing of abusive connections, so that clients that reconnect
+ * immediately are paced as well.
  */
 export function throttled(turn: () => void): void {
   setTimeout(turn, THROTTLED_TURN_MS).unref()
 }
 
 /**
- * Passes a few items per turn of the event loop, in order, however many arrive at once, so that
- * other work waits for a few of them at most.
+ * A FIFO queue that processes only a few items per event-loop iteration, so that a burst delays
+ * other work by at most one small batch.
  *
- *     enqueue ──▶ [ d c b a ] ──▶ four a turn ──▶ pass
+ *     enqueue ──▶ [ d c b a ] ──▶ four per batch ──▶ handle
  */
 export class PerTurnQueue<Item> {
   private readonly pass: (item: Item) => void
@@ -26,13 +26,13 @@ export class PerTurnQueue<Item> {
   private passed = 0
   private isTicking = false
 
-  /** `wait` calls back at the next turn; by default that is the next turn of the event loop. */
+  /** `schedule` runs the next batch; by default, in the next event-loop iteration. */
   constructor(pass: (item: Item) => void, wait: Wait = setImmediate) {
     this.pass = pass
     this.wait = wait
   }
 
-  /** Passes the item at once if this turn has room, else in a later turn. */
+  /** Handles the item immediately if the current batch has capacity, and queues it otherwise. */
   enqueue(item: Item): void {
     if (this.passed < ITEMS_PER_TURN && this.waiting.length === 0) {
       this.passed += 1

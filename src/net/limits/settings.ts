@@ -4,7 +4,7 @@ import { list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { isNetwork } from './network-set.ts'
 
-/** Networks that are not the public Internet: load balancers, gateways, private networks. */
+/** Non-public CIDR ranges, where load balancers, gateways and internal clients live. */
 const PRIVATE_NETWORKS = [
   '127.0.0.0/8',
   '10.0.0.0/8',
@@ -16,7 +16,7 @@ const PRIVATE_NETWORKS = [
   'fe80::/10',
 ] as const
 
-/** A list of addresses and networks. */
+/** A setting that holds a list of IP addresses and CIDR ranges. */
 export const networks = (options: {
   help: string
   ifEmpty: IfEmpty
@@ -26,44 +26,45 @@ export const networks = (options: {
   list({
     of: text({
       ifEmpty: 'harmless',
-      help: 'An address or a network.',
+      help: 'An IP address or CIDR range.',
       check: (network) => (isNetwork(network) ? undefined : 'not an address or a network'),
     }),
     ...options,
   })
 
-/** The settings of a port that limit its connections. */
+/** The connection limit settings of a port. */
 export const connectionLimitFields = {
   maxConnections: integer({
     default: 65_536,
     min: 0,
     reload: true,
-    help: 'Open connections of the port; further ones are closed at once. 0 is no limit.',
+    help: 'Maximum open connections on the port; additional ones are closed immediately. 0 means ' +
+      'no limit.',
   }),
   maxConnectionsPerAddress: integer({
     default: 4_096,
     min: 0,
     reload: true,
-    help: 'Open connections from one address. 0 is no limit.',
+    help: 'Maximum open connections per client IP. 0 means no limit.',
   }),
   exempt: networks({
     ifEmpty: 'harmless',
     default: PRIVATE_NETWORKS,
     reload: true,
     help:
-      'Addresses and networks without a limit per address. Add load balancers; the default is ' +
-      'the private networks, which a list of your own replaces.',
+      'IP addresses and CIDR ranges exempt from the per-IP limit. Add your load balancers. ' +
+        'Defaults to the private ranges; setting a list replaces them.',
   }),
 }
 
-/** How many of a port's `trusted_proxies` a request passes. */
+/** The setting for how many `trusted_proxies` a request passes through. */
 export const trustedHopsField = integer({
   default: 1,
   min: 1,
   max: 16,
   reload: true,
   help:
-    'How many of trusted_proxies a request passes, one after the other: 2 for a CDN in front of ' +
-    "a load balancer. The client's address is at most so many entries from the right of " +
-    'X-Forwarded-For.',
+    'Number of trusted_proxies that a request passes through in series, such as 2 for a CDN ' +
+      'in front of a load balancer. The client IP is at most this many entries from the right ' +
+      'of X-Forwarded-For.',
 })

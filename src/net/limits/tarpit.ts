@@ -2,21 +2,21 @@ import type { Socket } from 'node:net'
 import { throttled, PerTurnQueue } from './per-turn-queue.ts'
 
 /**
- * Holds unwanted connections open without reading or writing until their time is over. A client
- * that is closed at once reconnects at once, and each reconnect costs more than an open connection.
+ * Holds unwanted connections open for a while without reading or writing. A client that is
+ * disconnected reconnects immediately, and each reconnect costs more than an open connection.
  */
 export class Tarpit {
-  /** The most connections that are held: each takes a descriptor and buffers. */
+  /** Maximum number of held connections. Each uses a file descriptor and buffers. */
   heldMax: number
   private readonly held = new Set<Socket>()
-  /** All connections of an address expire at the same moment; their closes are spaced out. */
+  /** Paces the closes, because all connections from one IP expire at the same time. */
   private readonly closing = new PerTurnQueue<Socket>((socket) => socket.destroy(), throttled)
 
   constructor(heldMax: number) {
     this.heldMax = heldMax
   }
 
-  /** Holds a connection that has no other reader; closes it at once when too many are held. */
+  /** Holds a socket that has no other reader, or closes it immediately if the tarpit is full. */
   hold(socket: Socket, ms: number): void {
     socket.pause()
     socket.on('error', () => socket.destroy())
@@ -29,7 +29,7 @@ export class Tarpit {
     })
   }
 
-  /** Closes all connections that are held. */
+  /** Closes all held connections. */
   empty(): void {
     for (const socket of this.held) socket.destroy()
   }

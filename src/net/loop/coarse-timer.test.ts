@@ -41,7 +41,7 @@ test('a removed member is not ticked, and removing it twice does nothing', () =>
   expect([stays.tick.mock.calls.length, leaves.tick.mock.calls.length]).toEqual([1, 0])
 })
 
-test('without members there is no timer', () => {
+test('no timer runs without members', () => {
   const timer = new CoarseTimer()
   expect(vi.getTimerCount()).toBe(0)
   const leave = timer.add(member())

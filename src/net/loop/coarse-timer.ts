@@ -4,12 +4,15 @@ export interface Ticking {
 }
 
 const INTERVAL_MS = 1_000
-/** Each interval ticks a share of the members, so that ten thousand keep-alives are no burst. */
+/**
+ * Members are spread over this many slices, so that 10,000 keep-alives are not sent in one burst.
+ */
 const SLICES = 20
 
 /**
- * One timer for all tunnels of a process: each member is ticked once a second, in its own twentieth
- * of the second. The timer runs only while there are members and does not keep the process alive.
+ * One shared timer for all tunnels in a process. Each member is ticked once per second, in its
+ * assigned 50 ms slice. The timer runs only while it has members and does not keep the process
+ * alive.
  */
 export class CoarseTimer {
   private readonly slices: readonly Set<Ticking>[] = Array.from({ length: SLICES }, () => new Set())
@@ -18,7 +21,7 @@ export class CoarseTimer {
   private size = 0
   private timer: NodeJS.Timeout | undefined
 
-  /** Adds a member; the returned call removes it. */
+  /** Adds a member. Returns a function that removes it. */
   add(member: Ticking): () => void {
     const slice = this.slices[this.nextSlice] as Set<Ticking>
     this.nextSlice = (this.nextSlice + 1) % SLICES

@@ -1,11 +1,13 @@
-/** An object with output that is not urgent. */
+/** An object with pending output that is not urgent. */
 export interface Delaying {
   flush(): void
 }
 
 const DELAY_MS = 5
 
-/** Flushes output that found nothing to ride with, within a few milliseconds and on one timer. */
+/**
+ * Flushes output that could not piggyback on other writes, within a few ms and on one shared timer.
+ */
 export class DelayedFlush {
   private readonly waiting = new Set<Delaying>()
   private timer: NodeJS.Timeout | undefined
@@ -16,14 +18,14 @@ export class DelayedFlush {
     }
   }
 
-  /** The first one to wait starts the time anew, so that steady traffic never reaches its end. */
+  /** The timer restarts when the set becomes non-empty, so it never fires under steady traffic. */
   add(delaying: Delaying): void {
     if (this.waiting.size === 0)
       this.timer = this.timer?.refresh() ?? setTimeout(this.run, DELAY_MS)
     this.waiting.add(delaying)
   }
 
-  /** Its output has left with other output. */
+  /** Cancels the flush, because the output was sent along with another write. */
   delete(delaying: Delaying): void {
     this.waiting.delete(delaying)
   }

@@ -56,7 +56,7 @@ test('each member expires once at its deadline, unless it was removed or has non
   expect(log).toEqual(['early', 'late'])
 })
 
-test('a deadline that was moved is checked again', () => {
+test('an extended deadline is still enforced', () => {
   const log: string[] = []
   const inFlight = new InFlightSet()
   const member = timed(performance.now() + 300, () => log.push('expired'))
@@ -69,7 +69,7 @@ test('a deadline that was moved is checked again', () => {
   expect(log).toEqual(['expired'])
 })
 
-test('with nothing in flight no timer runs', () => {
+test('no timer runs while nothing is in flight', () => {
   const inFlight = new InFlightSet()
   const member = timed()
   inFlight.add(member)

@@ -2,19 +2,19 @@ import { SlotSet, type Slotted } from './slot-set.ts'
 
 /** A member of an InFlightSet: an exchange with a deadline. */
 export interface Timed extends Slotted {
-  /** The deadline, on the clock of `performance.now()`; Infinity for none. */
+  /** The deadline as a `performance.now()` timestamp, or Infinity for none. */
   dueMs: number
-  /** The deadline has passed; `dueMs` was set to Infinity before the call. */
+  /** Called when the deadline passes, after `deadlineMs` has been reset to Infinity. */
   expired(): void
 }
 
-/** How late a passed deadline may be noticed. */
+/** The sweep interval, which bounds how late an expired deadline is noticed. */
 const SWEEP_MS = 100
 
 /**
- * The exchanges that are in flight. All deadlines are checked together, ten times a second: a timer
- * per request would be created, sorted and cleared, nearly always without firing. The timer does
- * not keep the process alive.
+ * A set of in-flight exchanges whose deadlines are swept ten times per second. This avoids a timer
+ * per request, which would be created, sorted and cleared but almost never fire. The sweep timer
+ * does not keep the process alive.
  */
 export class InFlightSet<T extends Timed> extends SlotSet<T> {
   private timer: NodeJS.Timeout | undefined

@@ -1,4 +1,7 @@
-/** Many calls of the returned function, such as one for each changed record, make one of `act`. */
+/**
+ * Returns a function that coalesces synchronous calls, such as one per changed record, into a
+ * single call of `action` in a microtask.
+ */
 export function oncePerMicrotask(act: () => void): () => void {
   let isPlanned = false
   return () => {

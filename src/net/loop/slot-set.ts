@@ -5,12 +5,11 @@ export interface Slotted {
 }
 
 /**
- * A set that changes with every request, in no order:
+ * An unordered set for members that are added and removed on every request:
  *
  *     slots   [ a ][ b ][ c ][ d ]     remove(b):  [ a ][ d ][ c ]
  *
- * A `Set` would leave its old tables to the garbage collector; here the last member moves to the
- * index of the removed one.
+ * A `Set` would create garbage each time it rehashes. This one uses swap-remove on an array.
  */
 export class SlotSet<T extends Slotted> {
   protected readonly slots: T[] = []
@@ -19,7 +18,7 @@ export class SlotSet<T extends Slotted> {
     return this.slots.length
   }
 
-  /** Adds a member that is not in the set. */
+  /** Adds a member, which must not already be in the set. */
   add(member: T): void {
     member.slot = this.slots.length
     this.slots.push(member)
@@ -34,7 +33,7 @@ export class SlotSet<T extends Slotted> {
     this.slots[last.slot] = last
   }
 
-  /** A copy of the present members: the set may change while a caller iterates. */
+  /** Returns a snapshot, so that the set may change while the caller iterates. */
   members(): T[] {
     return [...this.slots]
   }

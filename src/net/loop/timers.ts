@@ -1,16 +1,16 @@
-/** The clocks and timers of a process. The simulator hands in virtual ones. */
+/** Injectable clocks and timers. The simulator passes in virtual ones. */
 export interface Timers {
-  /** Never goes back; only differences mean something. */
+  /** Monotonic time. Only differences are meaningful. */
   nowMs(): number
-  /** Milliseconds since 1970. */
+  /** Wall-clock time, in milliseconds since the Unix epoch. */
   dateMs(): number
-  /** The returned call cancels the timer. */
+  /** Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void
   every(intervalMs: number, run: () => void): () => void
   wait(delayMs: number): Promise<void>
 }
 
-/** None of its timers keeps the process alive. */
+/** The real clocks and timers. The timers do not keep the process alive. */
 export const SYSTEM_TIMERS: Timers = {
   nowMs: () => performance.now(),
   dateMs: () => Date.now(),

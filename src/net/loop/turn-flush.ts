@@ -1,14 +1,11 @@
-/**
- * An object that gathers output during a turn of the event loop and writes it at the end of the
- * turn.
- */
+/** An object that batches output during an event-loop iteration and writes it at the end. */
 export interface Flushable {
   flushTurn(): void
 }
 
 /**
- * Flushes all objects that gathered output in this turn, in one `setImmediate`: after all readable
- * sockets have been read, before the event loop waits.
+ * Flushes all objects that batched output during this event-loop iteration. It uses one
+ * `setImmediate`, which runs after all readable sockets have been read and before the loop blocks.
  */
 export class TurnFlush {
   private waiting: Flushable[] = []
@@ -18,7 +15,7 @@ export class TurnFlush {
     for (const flushable of due) flushable.flushTurn()
   }
 
-  /** `flushable` must not be added again before it was flushed. */
+  /** Schedules a flush. `flushable` must not be added again until it has been flushed. */
   add(flushable: Flushable): void {
     if (this.waiting.push(flushable) === 1) setImmediate(this.run)
   }

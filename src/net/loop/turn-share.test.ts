@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeSocket } from '../../../test/support/fake-socket.ts'
 import { inTurns, TurnShare } from './turn-share.ts'
 
-/** Sockets of one share. Reading a chunk takes a millisecond for each of its bytes. */
+/** Sockets that share one quota. Reading a chunk takes one millisecond per byte. */
 function reading(socketCount) {
   let nowMs = 0
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
@@ -19,7 +19,7 @@ function reading(socketCount) {
       .on('data', inTurns(socket.asSocket, share, read))
       .on('end', () => seen.push('end'))
   })
-  /** What is read in each of the next turns. */
+  /** Returns what is read in each of the next event-loop iterations. */
   const turns = async (count) => {
     const texts = []
     while (texts.length < count) {
@@ -32,19 +32,19 @@ function reading(socketCount) {
   return { sockets, turns, seen }
 }
 
-test('TurnShare: the sockets of a party get one turn of time together, in order', async () => {
+test("LoopQuota: a client's sockets share one quota per iteration and are served in order", async () => {
   const { sockets, turns } = reading(5)
   for (const [i, socket] of sockets.entries()) socket.push(`${i}`)
   expect(await turns(3)).toEqual(['0 1', '2 3', '4'])
 })
 
-test('TurnShare: a long read is repaid, and the end stays behind the bytes', async () => {
+test('LoopQuota: a slow read is charged to later iterations, and EOF is delivered after the data', async () => {
   const { sockets, turns } = reading(1)
   for (const chunk of ['longer', 'x', null]) sockets[0].push(chunk)
   expect(await turns(4)).toEqual(['longer', '', '', 'x end'])
 })
 
-test('TurnShare: a chunk that waits reaches the next reader of the socket', async () => {
+test("LoopQuota: a deferred chunk reaches the socket's next reader", async () => {
   const { sockets, turns, seen } = reading(1)
   const [socket] = sockets
   socket.push('long')

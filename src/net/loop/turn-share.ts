@@ -1,25 +1,28 @@
 import type { Socket } from 'node:net'
 
-/** The time that one client gets in a turn of the event loop. */
+/** The CPU time that one client gets per event-loop iteration. */
 const CLIENT_TURN_MS = 1
 
-/** Work beyond a turn is repaid in later ones, but no more: the process may have been suspended. */
+/**
+ * Overuse is carried into at most this many later iterations, since the process may have been
+ * suspended.
+ */
 const OWED_TURNS_MAX = 16
 
 /**
- * One party's share of the event loop. A read may cost a thousand times more than another of its
- * size, and Node reads up to 2 MiB of each socket in a turn. So the work is timed, whatever it is.
- * Once the party has used its time, its further work waits for a later turn:
+ * One client's quota of event-loop time, for fairness. One read can cost a thousand times more than
+ * another of the same size, and Node reads up to 2 MiB per socket per iteration, so work is
+ * measured in time. Once the quota is used up, further work is deferred to a later iteration:
  *
- *     turn 1:  ████████ a ████████ │ b │ c │      a has worked for two turns
- *     turn 2:                      │ b │ c │
- *     turn 3:  ███ a ███           │ b │ c │
+ *     iteration 1:  ████████ a ████████ │ b │ c │      a has used two quotas
+ *     iteration 2:                      │ b │ c │
+ *     iteration 3:  ███ a ███           │ b │ c │
  *
- * This limits no rate. While nothing else waits, turns follow each other at once.
+ * This is not a rate limit: when nothing else is waiting, iterations follow each other immediately.
  */
 export class TurnShare {
   readonly turnMs: number
-  /** It is reduced only when it has reached `turnMs`, so that most turns need no callback. */
+  /** Reduced only after it reaches `quotaMs`, so that most iterations need no callback. */
   private usedMs = 0
   private readonly line = new Set<() => void>()
   private isRenewalDue = false
@@ -29,18 +32,18 @@ export class TurnShare {
     this.turnMs = turnMs
   }
 
-  /** Whether work has to `wait`. */
+  /** Whether new work must be deferred with `wait`. */
   get isSpent(): boolean {
     return this.usedMs >= this.turnMs || (this.line.size > 0 && !this.isServing)
   }
 
-  /** Counts the work that began at `sinceMs`, on the clock of `performance.now()`. */
+  /** Charges the time since `startMs`, a `performance.now()` timestamp, to the quota. */
   worked(sinceMs: number): void {
     this.usedMs += performance.now() - sinceMs
     if (this.usedMs >= this.turnMs) this.renewSoon()
   }
 
-  /** Calls `goOn` once in a later turn, in order, when the share is not spent. */
+  /** Queues `resume` to run once, in FIFO order, in a later iteration that has quota left. */
   wait(goOn: () => void): void {
     this.line.add(goOn)
     this.renewSoon()
@@ -68,9 +71,10 @@ export class TurnShare {
 }
 
 /**
- * A listener for a socket's 'data' that calls `read` within a share. A chunk that has to wait goes
- * back into the socket. So it stays ahead of the socket's end, and reaches the next listener if
- * the socket changes hands meanwhile. While `isFree`, reads neither wait nor count.
+ * Returns a socket 'data' listener that calls `read` within a quota. A deferred chunk is unshifted
+ * back into the socket, so it stays ahead of EOF and reaches the next listener if the socket is
+ * handed over in the meantime. While `isExempt` returns true, reads are neither deferred nor
+ * charged.
  */
 export function inTurns(
   socket: Socket,

@@ -3,7 +3,7 @@ import { YoungGenerationGc } from './young-generation-gc.ts'
 
 const MEBIBYTE = 1024 * 1024
 
-/** Drops a mebibyte at a time and returns how many are still there at the end. */
+/** Allocates garbage 1 MiB at a time, and returns how many MiB remain uncollected. */
 function churn(youngGc: YoungGenerationGc): number {
   const before = process.memoryUsage().arrayBuffers
   for (let i = 0; i < 48; i++) {

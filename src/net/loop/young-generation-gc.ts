@@ -2,18 +2,17 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 /**
- * The most garbage that is left uncollected. With less, more of the next read fits in the
- * processor's cache. With more, fewer buffers that wait for a slow peer are there at two
- * collections in a row: V8 then takes them for old, and frees them only when it marks the whole
- * heap. For 32 responses of 1 MiB at once, 8 MiB costs a tenth less CPU time than 4 MiB, and as
- * much as 16 MiB.
+ * How much garbage triggers a collection. A lower value lets more of the next read fit in the CPU
+ * cache. A higher value means that fewer buffers queued for a slow peer survive two collections,
+ * after which V8 promotes them and frees them only in a full GC. With 32 concurrent 1 MiB
+ * responses, 8 MiB uses 10 % less CPU time than 4 MiB, and the same as 16 MiB.
  */
 const COLLECT_EVERY_BYTES = 8 * 1024 * 1024
 
 /**
- * V8 lets a heap that makes little garbage grow by a tenth before it marks it again, and counts the
- * buffers outside as growth. Those of a few transfers then keep it marking a small heap without
- * end, which doubles the CPU time. So a heap below this size may triple.
+ * V8 lets a heap with a low allocation rate grow by only 10 % between full GCs, and counts external
+ * buffers as growth. A few transfers then keep it marking a small heap continuously, which doubles
+ * CPU time. A heap below this size is therefore allowed to triple.
  */
 const SMALL_HEAP_BYTES = 64 * 1024 * 1024
 const SMALL_HEAP_GROWTH_PERCENT = 200
@@ -21,23 +20,23 @@ const SMALL_HEAP_GROWTH_PERCENT = 200
 type Collect = (options: { type: 'minor' }) => void
 
 /**
- * Collects the young generation by the bytes of socket buffers that became garbage. Each read of a
- * socket fills a new buffer outside of the JavaScript heap. The object that holds it is small, so
- * V8 sees no reason for a young collection; instead, it marks the whole heap whenever another 64
- * MiB were allocated outside. In a large transfer that takes a third to a half of the CPU time.
+ * Triggers minor GCs based on how many bytes of socket buffers have become garbage. Each socket
+ * read allocates a buffer outside the JavaScript heap. Its wrapper object is small, so V8 sees no
+ * need for a minor GC and instead runs a full one for every 64 MiB of external memory. During a
+ * large transfer, that takes a third to a half of the CPU time.
  */
 export class YoungGenerationGc {
   private readonly collect: Collect | undefined
   private byteCount = 0
 
-  /** Without `collect`, V8's own schedule stays. */
+  /** Without `collect`, this does nothing and V8 schedules collections as usual. */
   constructor(collect?: Collect) {
     this.collect = collect
   }
 
   /**
-   * Collects young buffers before they pile up. For programs only: it sets flags of V8, which a
-   * library must not do.
+   * Creates an instance that actually triggers collections. For executables only: it sets V8 flags,
+   * which a library must not do.
    */
   static collected(): YoungGenerationGc {
     setFlagsFromString('--expose-gc')
@@ -48,12 +47,12 @@ export class YoungGenerationGc {
       const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES
       if (isSmall === wasSmall) return
       wasSmall = isSmall
-      // 0 leaves the growth to V8.
+      // 0 restores V8's default heap growth.
       setFlagsFromString(`--heap-growing-percent=${isSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
     })
   }
 
-  /** A buffer of `byteCount` bytes was read or written and will be garbage soon. */
+  /** Records a buffer of `byteCount` bytes that was read or written and will soon be garbage. */
   add(byteCount: number): void {
     this.byteCount += byteCount
     if (this.byteCount < COLLECT_EVERY_BYTES) return

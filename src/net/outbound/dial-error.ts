@@ -4,24 +4,27 @@ import { CodedError } from '../../std/errors.ts'
 import { isObject, jsonOf } from '../../std/shape.ts'
 
 /**
- * `network`: no response, or one that is not a WebSocket handshake. `status`: the server responded
- * with a status other than 101. `proxy`: the HTTP proxy did. `aborted`: the caller cancelled the
- * dial.
+ * Why a dial failed:
+ *
+ * - `network`: there was no response, or it was not a WebSocket handshake
+ * - `status`: the server responded with a status other than 101
+ * - `proxy`: the HTTP proxy responded with an error
+ * - `aborted`: the caller cancelled the dial
  */
 export type DialErrorCode = 'network' | 'status' | 'proxy' | 'aborted'
 
-/** The content of a response other than 101. */
+/** Details of a non-101 response. */
 export interface DialAnswer {
   readonly status?: number | undefined
-  /** Whether it names a node of Piko. Responses of a proxy before the node do not. */
+  /** Whether the response identifies a Piko node, as opposed to a proxy in front of it. */
   readonly isFromNode?: boolean
-  /** Whether it names the proxy port of a node. */
+  /** Whether the response identifies a node's proxy port. */
   readonly isFromProxyPort?: boolean
-  /** The member `error` of its JSON body, if it has one. */
+  /** The `error` property of the JSON body, if any. */
   readonly error?: string | undefined
 }
 
-/** The failure of a dial, with `status` and `error` of the response if there was one. */
+/** A failed dial, with the response's `status` and `error` if there was a response. */
 export class DialError extends CodedError<DialErrorCode> {
   override readonly name = 'DialError'
   readonly status: number | undefined
@@ -39,12 +42,13 @@ export class DialError extends CodedError<DialErrorCode> {
   }
 }
 
-/** The body of an error response is a short JSON object. More bytes are not read. */
+/** Error bodies are short JSON objects, so reading stops after this many bytes. */
 const ERROR_BODY_BYTES_MAX = 4_096
 
 /**
- * The error for a server's refusal, with its own text: `401: invalid token`. The connection is
- * closed: node:http lets go of one that could take further requests, and leaves it open.
+ * Converts an error response to a DialError with the server's message, such as
+ * `401: invalid token`. Also closes the socket, because node:http would release a reusable one and
+ * leave it open.
  */
 export async function refusal(response: IncomingMessage): Promise<DialError> {
   const status = response.statusCode as number
@@ -70,7 +74,7 @@ export function namesProxyPort({ headers }: IncomingMessage): boolean {
   return headers[PORT_FIELD] === 'proxy'
 }
 
-/** The member `error` of a JSON body, by which Piko says why it refuses. */
+/** Extracts the `error` property from the JSON body of a Piko error response. */
 export function errorText(body: string): string | undefined {
   const parsed = jsonOf(body)
   return isObject(parsed) && typeof parsed['error'] === 'string' ? parsed['error'] : undefined

@@ -1,13 +1,15 @@
 import { isIP } from 'node:net'
 import { bypassesProxy, isInNetwork } from './no-proxy.ts'
 
-/** An HTTP proxy, and the environment variable that names it; no variable if a setting does. */
+/**
+ * An HTTP proxy. `variable` is the environment variable it came from, unless a setting chose it.
+ */
 export interface ProxyChoice {
   readonly url: URL
   readonly variable?: string
 }
 
-/** The variable that names a proxy, if its value is not the address of an HTTP proxy. */
+/** Names a proxy environment variable whose value is not a valid HTTP proxy URL. */
 export interface UnusableProxy {
   readonly unusable: string
 }
@@ -15,12 +17,13 @@ export interface UnusableProxy {
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * The proxy of the environment for connections to `url`: HTTPS_PROXY for https and wss, HTTP_PROXY
- * for http and ws, else ALL_PROXY; each in lower case, too. Undefined if there is none, if NO_PROXY
- * contains the host, and for this machine. HTTP_PROXY in capitals is ignored under CGI, where a
- * client's `Proxy:` field sets it (CVE-2016-5385). The rules are those of
- * golang.org/x/net/http/httpproxy, and for ALL_PROXY those of curl. An ALL_PROXY that is not an
- * HTTP proxy (socks5) is ignored.
+ * Selects the proxy for `url` from the environment: HTTPS_PROXY for https and wss, HTTP_PROXY for
+ * http and ws, with ALL_PROXY as the fallback. Lowercase names work too. Returns undefined if none
+ * is set, if NO_PROXY matches the host, or if the host is loopback.
+ *
+ * Uppercase HTTP_PROXY is ignored under CGI, where a client's `Proxy:` header can set it
+ * (CVE-2016-5385). The rules follow golang.org/x/net/http/httpproxy, and curl for ALL_PROXY. An
+ * ALL_PROXY that is not an HTTP proxy (such as socks5) is ignored.
  */
 export function environmentProxy(
   url: URL,
@@ -38,12 +41,12 @@ export function environmentProxy(
   return own.includes(variable) ? { unusable: variable } : undefined
 }
 
-/** The environment's list of hosts that are reached without a proxy. */
+/** Returns the NO_PROXY list from the environment. */
 export function noProxyOf(env: Environment): string | undefined {
   return env['NO_PROXY'] || env['no_proxy']
 }
 
-/** Accepts an address without a scheme: `proxy:3128`. */
+/** Parses a proxy URL. The scheme is optional, as in `proxy:3128`. */
 function parseProxy(value: string): URL | undefined {
   const text = /^[a-z][a-z0-9+.-]*:\/\//i.test(value) ? value : `http://${value}`
   const url = URL.canParse(text) ? new URL(text) : undefined

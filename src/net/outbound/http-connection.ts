@@ -8,33 +8,34 @@ import { ClientTls } from '../tls/client-tls.ts'
 import { newTlsConnection } from '../tls/new-tls-connection.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 
-/** A connection to the host of a URL. */
+/** Options for connecting to a URL's host. */
 export interface ConnectionTarget {
   readonly url: URL
   readonly tls?: ClientTls | undefined
   readonly socketPath?: string | undefined
   readonly dialer: SocketDialer
-  /** Cancels the attempt when the request is cancelled. */
+  /** Cancels the dial when the request is aborted. */
   readonly signal: AbortSignal
 }
 
-/** Makes node:http use the dialer for one request. */
+/** Request options that make node:http use our dialer. */
 export type CreateConnection = Required<Pick<RequestOptions, 'createConnection'>>
 
 /**
- * Begins a request for `url`, which the caller ends. Requests, WebSocket handshakes and CONNECTs to
- * proxies all begin here. TLS is a part of the connection, so node:http serves every scheme.
+ * Creates a request for `url`; the caller must end it. Used for plain requests, WebSocket
+ * handshakes and proxy CONNECTs. TLS is handled by the connection, so node:http works for every
+ * scheme.
  */
 export function beginRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
-  // Without an agent node:http knows no default port, and would write `Host: name:80` for https.
+  // Without an agent, node:http has no default port and would send `Host: name:80` for https.
   const defaultPort = isSecure(url.protocol) ? 443 : 80
   const begun = request({ ...urlToHttpOptions(url), protocol: 'http:', defaultPort, ...options })
-  // Firewalls of web applications refuse requests without it (RFC 9110 §10.1.5).
+  // Web application firewalls reject requests without a User-Agent (RFC 9110 §10.1.5).
   if (!begun.hasHeader('user-agent')) begun.setHeader('User-Agent', `piko/${VERSION}`)
   return begun
 }
 
-/** A direct connection to the target. */
+/** Connects to the target directly, without a proxy. */
 export function directConnection(target: ConnectionTarget): CreateConnection {
   const { url, socketPath: path, dialer, signal } = target
   return {
@@ -45,7 +46,7 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
         if (outcome instanceof Socket) created(null, secured(outcome, target))
         else created(outcome, new Socket())
       })
-      // A destroyed request reports its error only after it gets a connection or an error.
+      // A destroyed request emits its error only after this callback has been called.
       const abort = (): void => {
         cancel()
         created(toError(signal.reason), new Socket())
@@ -56,7 +57,7 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
   }
 }
 
-/** A connection that the caller opens, for example through a proxy. */
+/** Uses a socket that the caller opens, for example through a proxy. */
 export function connectionBy(
   open: () => Promise<Socket>,
   target: Pick<ConnectionTarget, 'url' | 'tls'>,

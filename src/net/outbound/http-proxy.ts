@@ -8,13 +8,13 @@ import { DialError } from './dial-error.ts'
 
 export interface ProxyDial {
   readonly dialer: SocketDialer
-  /** Ends the attempt. */
+  /** Aborts the dial. */
   readonly signal: AbortSignal
 }
 
 /**
- * Asks a proxy for a connection, and returns the socket, which then leads to the target. Rejects
- * with a DialError without credentials.
+ * Opens a tunnel to the target with an HTTP CONNECT request and returns its socket. Rejects with a
+ * DialError, which never contains the proxy credentials.
  */
 export async function connectThroughProxy(
   proxy: ProxyChoice,
@@ -23,7 +23,7 @@ export async function connectThroughProxy(
 ): Promise<Socket> {
   const { url: proxyUrl } = proxy
   const authority = authorityOf(target)
-  // The credentials of the URL are for the proxy, so they belong in another field.
+  // Strip the URL's credentials: they belong in Proxy-Authorization, not Authorization.
   const request = beginRequest(new URL(proxyUrl.origin), {
     method: 'CONNECT',
     path: authority,
@@ -33,9 +33,9 @@ export async function connectThroughProxy(
   })
   return new Promise((resolve, reject) => {
     request.once('connect', ({ statusCode = 0, statusMessage }, socket, head) => {
-      assert(socket instanceof Socket, 'node:http connects sockets')
+      assert(socket instanceof Socket, 'node:http must provide a net.Socket')
       if (statusCode >= 200 && statusCode < 300) {
-        // Bytes after the response belong to the target.
+        // Bytes after the CONNECT response come from the target.
         if (head.length > 0) socket.unshift(head)
         return resolve(socket)
       }
@@ -50,7 +50,7 @@ export async function connectThroughProxy(
   })
 }
 
-/** `proxy squid:3128 (HTTPS_PROXY)`: without credentials, and with the variable that names it. */
+/** Describes a proxy without its credentials, for example `proxy squid:3128 (HTTPS_PROXY)`. */
 export function proxyName({ url, variable }: ProxyChoice): string {
   return `proxy ${url.host}${variable === undefined ? '' : ` (${variable})`}`
 }
@@ -60,7 +60,10 @@ function authorityOf(url: URL): string {
   return `${url.hostname}:${portOf(url)}`
 }
 
-/** RFC 7617 §2. User and password are percent-encoded in a URL; a lone `%` stays. */
+/**
+ * Builds the Basic auth header (RFC 7617 §2). The URL's user and password are percent-decoded; a
+ * stray `%` is kept.
+ */
 function credentials({ username, password }: URL): Record<string, string> {
   if (username === '' && password === '') return {}
   const pair = `${unescape(username)}:${unescape(password)}`

@@ -23,12 +23,12 @@ test.each([
   ['ws://piko.test', 'piko.test'],
   ['https://piko.test:80', 'piko.test:80'],
   ['http://[::1]:8001', '[::1]:8001'],
-])('beginRequest: the Host of %s is %s', (url, host) => {
+])('createRequest: the Host header for %s is %s', (url, host) => {
   const request = beginRequest(new URL(url), { createConnection: () => undefined })
   expect(request.getHeader('host')).toBe(host)
 })
 
-test('sendRequest: a DELETE has the length of its body, and a path is sent as it is', async () => {
+test('sendRequest: sets Content-Length on a DELETE with a body, and sends the path verbatim', async () => {
   const send = await serve(({ url, headers }, response) => {
     response.end(`${url} ${headers['content-length']}`)
   })
@@ -36,7 +36,7 @@ test('sendRequest: a DELETE has the length of its body, and a path is sent as it
   expect(await readText(await send({ path: '/x/../y' }), 100)).toBe('/x/../y undefined')
 })
 
-test('sendRequest: requests share a connection only if it is kept', async () => {
+test('sendRequest: reuses connections only with a keep-alive agent', async () => {
   const send = await serve(({ socket }, response) => response.end(String(socket.remotePort)))
   const connections = keptConnections()
   const kept = await readText(await send({ connections }), 100)
@@ -45,7 +45,7 @@ test('sendRequest: requests share a connection only if it is kept', async () => 
   connections.destroy()
 })
 
-test('sendRequest: the signal ends a response that has begun', async () => {
+test('sendRequest: the signal aborts a response in progress', async () => {
   const send = await serve((_request, response) => response.write('a'))
   const ended = new AbortController()
   const text = readText(await send({ signal: ended.signal }), 100)
@@ -53,7 +53,7 @@ test('sendRequest: the signal ends a response that has begun', async () => {
   await expect(text).rejects.toThrow('aborted')
 })
 
-test('readText: reads up to its limit, and no more', async () => {
+test('readText: accepts a body up to the limit and rejects a larger one', async () => {
   const send = await serve((_request, response) => response.end('four'))
   expect(await readText(await send(), 4)).toBe('four')
   await expect(readText(await send(), 3)).rejects.toThrow('the response is too large')
@@ -69,12 +69,12 @@ test.each([
   expect(await readText(await send(request), 100)).toMatch(expected)
 })
 
-test('readText: a byte order mark is no part of the text', async () => {
+test('readText: strips a byte order mark', async () => {
   const send = await serve((_request, response) => response.end('\uFEFF{}'))
   expect(await readText(await send(), 100)).toBe('{}')
 })
 
-test('sendRequest: the password of a proxy may have a percent sign of its own', async () => {
+test('sendRequest: a proxy password may contain an unescaped percent sign', async () => {
   const proxy = createServer().listen(0, '127.0.0.1')
   await once(proxy, 'listening')
   onTestFinished(() => void proxy.close())

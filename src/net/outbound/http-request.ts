@@ -2,32 +2,32 @@ import { Agent, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http
 import { beginRequest, type CreateConnection } from './http-connection.ts'
 import { routeTo, type RouteTarget } from './route.ts'
 
-/** A request of Piko to another host. */
+/** An outgoing HTTP request made by Piko. */
 export interface OutboundRequest extends RouteTarget {
   /** GET by default. */
   readonly method?: string | undefined
-  /** Sent as it is, in place of the URL's path and query. */
+  /** Overrides the URL's path and query, and is sent verbatim. */
   readonly path?: string
   readonly headers: Readonly<OutgoingHttpHeaders>
   readonly body?: string | Uint8Array | undefined
-  /** The limit of time: ends the dial, the request, and the response that has begun. */
+  /** Aborts the dial, the request and any response in progress. Use it for the timeout. */
   readonly signal: AbortSignal
-  /** From `keptConnections`. By default, the request has a connection of its own. */
+  /** A pool from `createKeepAliveAgent`. By default, each request uses a new connection. */
   readonly connections?: Agent
-  /** The request is that of another client, so it does not get Piko's `User-Agent`. */
+  /** The request is made on behalf of a client, so Piko's `User-Agent` is not added. */
   readonly isOfClient?: boolean
-  /** The largest head of the response; Node's 16 KiB by default. */
+  /** Maximum response head size. Defaults to Node's 16 KiB. */
   readonly headBytesMax?: number
 }
 
 /**
- * The one HTTP client. Resolves with the head of the response, whatever its status; rejects with
- * the error of Node or of the dial. It follows no redirect: one could lead anywhere, even to plain
- * http.
+ * Piko's shared HTTP client. Resolves once the response head arrives, whatever its status, and
+ * rejects with a Node or dial error. Redirects are not followed, because they could lead anywhere,
+ * even to plain http.
  */
 export async function sendRequest(request: OutboundRequest): Promise<IncomingMessage> {
   const { url, method, path, body, signal, connections: agent } = request
-  // Node sends no length for a DELETE: its body would be read as the next request.
+  // Node omits Content-Length for a DELETE, so its body would be parsed as the next request.
   const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
   const headers = { ...request.headers, ...length }
   const { connection } = routeTo(request, signal)
@@ -39,12 +39,14 @@ export async function sendRequest(request: OutboundRequest): Promise<IncomingMes
   })
 }
 
-/** A body as UTF-8 without a byte order mark (RFC 8259 §8.1). Rejects like `readBytes`. */
+/**
+ * Reads a body as UTF-8, dropping any byte order mark (RFC 8259 §8.1). Rejects like `readBytes`.
+ */
 export async function readText(body: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string> {
   return new TextDecoder().decode(await readBytes(body, bytesMax))
 }
 
-/** The body of a response. Rejects when it breaks off, or exceeds `bytesMax`. */
+/** Reads a response body. Rejects if it is truncated or exceeds `bytesMax`. */
 export async function readBytes(
   body: AsyncIterable<Uint8Array>,
   bytesMax: number,
@@ -59,16 +61,18 @@ export async function readBytes(
   return Buffer.concat(pieces)
 }
 
-/** Keeps idle connections for the next requests to the same target, until `destroy`. */
+/** Creates a keep-alive connection pool. Idle connections stay open until `destroy` is called. */
 export function keptConnections(idleMax = 1): Agent {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: idleMax })
-  // An agent ignores the `createConnection` of a request, but gets it among the options.
+  // An Agent ignores a request's `createConnection`, but does receive it in the options.
   agent.createConnection = (options, created = () => {}) =>
     (options as CreateConnection).createConnection?.(options, created)
   return agent
 }
 
-/** The delay that a Retry-After field asks for: seconds or a date (RFC 9110 §10.2.3); else 0. */
+/**
+ * Parses a Retry-After header, in seconds or as a date (RFC 9110 §10.2.3). Returns 0 if invalid.
+ */
 export function retryAfterMs(value: string | undefined, dateMs: number): number {
   const text = value ?? ''
   const askedMs = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - dateMs

@@ -1,10 +1,10 @@
 import { BlockList, isIP } from 'node:net'
 
 /**
- * Whether `url` is reached without a proxy, according to a list in the format of NO_PROXY: `*`, or
- * names, addresses and networks separated by commas. A name includes its subdomains; with a leading
- * dot, only those. An entry with a port matches only that port. The rules are those of
- * golang.org/x/net/http/httpproxy, which the Go Piko uses.
+ * Whether `url` matches a NO_PROXY list: either `*`, or comma-separated host names, IPs and CIDR
+ * ranges. A name also matches its subdomains; with a leading dot, it matches only subdomains. An
+ * entry with a port matches only that port. The rules follow golang.org/x/net/http/httpproxy, which
+ * the Go Piko uses.
  */
 export function bypassesProxy(url: URL, list: string | undefined): boolean {
   if (list === undefined) return false
@@ -34,7 +34,7 @@ function covers(entry: string, host: string, port: string | undefined): boolean 
   return host === domain || host.endsWith(`.${domain}`)
 }
 
-/** `name:port`, `[::1]:port`, or either without the port. */
+/** Splits `name:port` or `[::1]:port`. The port is optional. */
 function splitPort(entry: string): [name: string, port: string | undefined] {
   const bracketed = /^\[(.*)\](?::(\d+))?$/.exec(entry)
   if (bracketed !== null) return [bracketed[1] as string, bracketed[2]]
@@ -43,7 +43,7 @@ function splitPort(entry: string): [name: string, port: string | undefined] {
   return match === null ? [entry, undefined] : [match[1] as string, match[2]]
 }
 
-/** Whether the address is in a network like `10.0.0.0/8`. */
+/** Whether an IP address is in a CIDR range such as `10.0.0.0/8`. */
 export function isInNetwork(host: string, network: string): boolean {
   const [address = '', bits = ''] = network.split('/')
   const family = isIP(address)

@@ -11,20 +11,23 @@ import { bypassesProxy } from './no-proxy.ts'
 /** A host, and how to reach it. */
 export interface RouteTarget {
   readonly url: URL
-  /** For https: and wss:. By default, Node's own authorities and the system's are trusted. */
+  /**
+   * TLS settings for https: and wss:. By default, Node's bundled CAs and the system CAs are
+   * trusted.
+   */
   readonly tls?: ClientTls | undefined
   /**
-   * An http: or https: proxy to connect through, unless NO_PROXY contains the host. The default is
-   * the proxy of the environment.
+   * An http: or https: proxy to connect through, unless NO_PROXY matches the host. Defaults to the
+   * proxy from the environment.
    */
   readonly proxyUrl?: URL | 'none' | undefined
-  /** A Unix socket that a connection without a proxy leads to, in place of the URL's host. */
+  /** A Unix socket to connect to instead of the URL's host. Ignored when a proxy is used. */
   readonly socketPath?: string | undefined
-  /** Remembers addresses that did not connect, for frequent dials. */
+  /** A shared dialer, which remembers unreachable addresses across dials. */
   readonly dialer?: SocketDialer | undefined
 }
 
-/** The connection to a target, and its description for errors. */
+/** How to connect to a target, with a description for error messages. */
 export interface OutboundRoute {
   readonly connection: CreateConnection
   /** For example `http://piko:8001 through proxy squid:3128`. */
@@ -32,7 +35,7 @@ export interface OutboundRoute {
 }
 
 /**
- * The connection for a request: through the proxy of the target or of the environment, or direct.
+ * Chooses how to connect: through the configured proxy, the environment's proxy, or directly.
  * Throws a DialError if the environment's proxy is invalid.
  */
 export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute {
@@ -53,7 +56,9 @@ export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute
   return { connection: connectionBy(open, target), towards }
 }
 
-/** The HTTP proxy to the target. Throws a DialError when the environment names an unusable one. */
+/**
+ * Returns the HTTP proxy for a target, if any. Throws a DialError if the environment's is invalid.
+ */
 export function proxyFor({ url, proxyUrl }: RouteTarget): ProxyChoice | undefined {
   if (proxyUrl === 'none') return undefined
   if (proxyUrl !== undefined) {
@@ -67,8 +72,8 @@ export function proxyFor({ url, proxyUrl }: RouteTarget): ProxyChoice | undefine
 }
 
 /**
- * The error of a dial without a response. It explains TLS failures. A proxy's error is already a
- * DialError.
+ * Wraps the error of a dial that got no response, adding an explanation for TLS failures. Proxy
+ * errors already are DialErrors and are returned as is.
  */
 export function networkError({ url, tls }: RouteTarget, cause: Error, towards: string): DialError {
   if (cause instanceof DialError) return cause

@@ -1,8 +1,8 @@
 import type { HeldBudget } from '../../std/held-budget.ts'
 
 /**
- * Lets windows grow while their growth and all unconsumed bytes stay within a limit. It resets no
- * stream: each may always fill its first window.
+ * Lets receive windows grow as long as total growth plus buffered bytes stays within a limit. It
+ * never resets a stream: every stream can always fill its initial window.
  */
 export class GrowthBudget implements HeldBudget {
   private leftBytes: number

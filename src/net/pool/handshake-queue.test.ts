@@ -3,7 +3,7 @@ import { HandshakeQueue, HANDSHAKES_MAX, PLACE_MS } from './handshake-queue.ts'
 
 const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
 
-/** A queue whose places are all taken. */
+/** A queue with all its slots in use. */
 function fullQueue() {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
@@ -26,7 +26,7 @@ function fullQueue() {
   return { queue, add, started, running, finish }
 }
 
-test('HandshakeQueue: a further dial waits until a handshake is over', async () => {
+test('HandshakeQueue: a dial over the limit waits until a handshake finishes', async () => {
   const { queue, add, started, finish } = fullQueue()
   add('a')
   await nextTurn()
@@ -37,14 +37,14 @@ test('HandshakeQueue: a further dial waits until a handshake is over', async () 
   expect(queue.isFull).toBe(false)
 })
 
-test('HandshakeQueue: the shortest line and the next one get places in turn', async () => {
+test('HandshakeQueue: free slots alternate between the shortest queue and round-robin order', async () => {
   const { add, started, finish } = fullQueue()
   for (const client of 'aaaaabbbbbcccccqqq') add(client)
   await finish(6)
   expect(started.join('')).toBe('qaqbqc')
 })
 
-test('HandshakeQueue: a handshake that hangs gives up its place, once', async () => {
+test('HandshakeQueue: a hung handshake releases its slot exactly once', async () => {
   const { add, started, finish } = fullQueue()
   for (let i = 0; i < 3 * HANDSHAKES_MAX; i++) add('a')
   vi.advanceTimersByTime(PLACE_MS)
@@ -54,7 +54,7 @@ test('HandshakeQueue: a handshake that hangs gives up its place, once', async ()
   expect(started.length).toBe(HANDSHAKES_MAX)
 })
 
-test('HandshakeQueue: dials that are cancelled together start none of each other', async () => {
+test('HandshakeQueue: cancelling several dials together does not start any of them', async () => {
   const { queue, add, started, running } = fullQueue()
   for (const cancel of [...running, add('a'), add('a'), add('b')]) cancel()
   await nextTurn()

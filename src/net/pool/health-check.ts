@@ -7,19 +7,17 @@ import { describeServiceFailure } from '../socket/dial-failure.ts'
 import type { ServiceDialer, SocketAddress } from '../socket/socket-dialer.ts'
 import { newTlsConnection } from '../tls/new-tls-connection.ts'
 
-/** How often a service is checked. */
 export const CHECK_INTERVAL_MS = 10_000
-/** How long a check may take. */
 export const CHECK_TIMEOUT_MS = 5_000
 
 export interface HealthCheckOptions {
   readonly address: SocketAddress
   /** Called for every check. */
   readonly dialer: () => ServiceDialer
-  /** Sends the GET, and resolves with its status. The default speaks HTTP/1.1. */
+  /** Sends the GET request and resolves with its status. Defaults to HTTP/1.1. */
   readonly ask?: typeof askOverHttp1 | undefined
   readonly target: string
-  /** With Host. Called for every check. */
+  /** Returns the request headers, including Host. Called for every check. */
   readonly fields: () => Fields
   readonly logger:
     | Record<'info' | 'warn', (message: string, fields: Record<string, unknown>) => void>
@@ -27,19 +25,19 @@ export interface HealthCheckOptions {
   readonly endpointId: string
 }
 
-/** Whether `path` can be the target of a check. */
+/** Whether `path` is a valid health check path. */
 export function isHealthPath(path: string): boolean {
   return /^\/[!"$-~]*$/.test(path)
 }
 
-/** Sends a GET to a service every few seconds. A status from 200 to 399 passes. */
+/** An active health check that periodically sends a GET to a service. Any 2xx or 3xx passes. */
 export class HealthCheck {
   private readonly options: HealthCheckOptions
   private timer: NodeJS.Timeout | undefined
   private cancel = (): void => {}
-  /** Undefined until the first check has ended. */
+  /** Undefined until the first check completes. */
   isUp: boolean | undefined
-  /** Why the last check failed. Requests go to other listeners meanwhile. */
+  /** Why the last check failed. While this is set, requests are routed to other listeners. */
   failure: string | undefined
 
   constructor(options: HealthCheckOptions) {
@@ -87,7 +85,7 @@ export class HealthCheck {
     const { logger, endpointId, target } = this.options
     const before = this.failure
     this.isUp = failure === undefined
-    // A query may have a secret.
+    // The query string may contain a secret.
     const path = target.replace(/\?.*/, '')
     this.failure =
       failure === undefined ? undefined : plainReason(`health check ${path}: ${failure}`)

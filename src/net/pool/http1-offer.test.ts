@@ -34,14 +34,14 @@ test.each([
   ['prefers HTTP/2', ['h2', 'http/1.1'], true],
   ['has only HTTP/2', ['h2'], false],
   ['chooses nothing', undefined, false],
-])('Http1Offer: one handshake tells about a service that %s', async (_, protocols, isOffered) => {
+])('Http1Offer: needs only one handshake to classify a service that %s', async (_, protocols, isOffered) => {
   const { ask, dialled, http1 } = await start(protocols)
   const answers = [...(await Promise.all([ask(), ask()])), await ask()]
   expect(answers).toEqual([isOffered, isOffered, isOffered])
   expect([dialled.mock.calls.length, http1.mock.calls.length]).toEqual([1, Number(isOffered)])
 })
 
-test('Http1Offer: a service that cannot be reached is asked again at once', async () => {
+test('Http1Offer: an unreachable service is probed again on the next request', async () => {
   const { server, ask } = await start(['http/1.1'])
   const { port } = server.address() as AddressInfo
   await once(server.close(), 'close')
@@ -50,7 +50,7 @@ test('Http1Offer: a service that cannot be reached is asked again at once', asyn
   expect(await ask()).toBe(true)
 })
 
-test('Http1Offer: after 10 minutes it asks again, and no request waits for that', async () => {
+test('Http1Offer: probes again after 10 minutes, without blocking requests', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   const { offer, ask, dialled } = await start(['h2'])
   await ask()

@@ -10,13 +10,13 @@ export interface Http1OfferOptions {
   readonly address: HostPort
   /** Called for every dial. */
   readonly tls: () => ClientTls
-  /** Interval of TCP keep-alive probes; 0 is none. */
+  /** The TCP keep-alive interval; 0 disables it. */
   readonly keepAliveMs: number
-  /** Receives the connection on which the service chose HTTP/1.1. */
+  /** Receives a connection on which the service negotiated HTTP/1.1. */
   readonly http1: (socket: Socket) => void
 }
 
-/** Called once: with whether the service offers HTTP/1.1, or with why it cannot be reached. */
+/** Called once, with whether the service supports HTTP/1.1 or with the dial error. */
 export type Http1Answered = (answer: boolean | Error) => void
 
 type State =
@@ -24,38 +24,39 @@ type State =
   | { readonly kind: 'offered' }
   | { readonly kind: 'not-offered'; readonly untilMs: number }
 
-/** How long it takes until a service that did not choose HTTP/1.1 is asked again. */
+/** How long to cache the result that a service does not support HTTP/1.1. */
 const REFUSAL_MEMORY_MS = 10 * 60_000
-/** The same after a handshake that may have failed for another reason. */
+/** A shorter TTL, for a handshake that may have failed for an unrelated reason. */
 const FAILURE_MEMORY_MS = 10_000
 
 /**
- * Whether a TLS service offers HTTP/1.1. Servers choose a protocol by their own order (RFC 7301
- * §3.2), so only a handshake that names nothing but `http/1.1` can tell. A service must choose it
- * by name: Go's TLS chooses nothing and completes the handshake when it has only `h2`.
+ * Detects whether a TLS service supports HTTP/1.1. Servers select the ALPN protocol by their own
+ * preference (RFC 7301 §3.2), so the probe must offer only `http/1.1`. The service must select it
+ * explicitly: a Go server that supports only `h2` completes the handshake without selecting
+ * anything.
  *
- *        ┌── a later handshake does not choose it ──┐
- *        ▼                                          │
- *     unknown ────────────── chosen ───────────▶ offered
- *        └── alert, or nothing chosen ─▶ not-offered ─┘ asked again, while requests go on
+ *        ┌── a later handshake does not select it ───┐
+ *        ▼                                           │
+ *     unknown ───────────── selected ───────────▶ offered
+ *        └── alert, or none selected ─▶ not-offered ─┘ probed again in the background
  */
 export class Http1Offer {
   private readonly options: Http1OfferOptions
   private state: State = { kind: 'unknown' }
   private waiting: Http1Answered[] = []
-  /** Set during a dial. */
+  /** Set while a dial is in progress. */
   private cancelDial: (() => void) | undefined
 
   constructor(options: Http1OfferOptions) {
     this.options = options
   }
 
-  /** False also while it is unknown. */
+  /** Also false while the result is unknown. */
   get isOffered(): boolean {
     return this.state.kind === 'offered'
   }
 
-  /** `answered` may be called before this returns. */
+  /** Reports whether HTTP/1.1 is supported, probing if needed. `callback` may run synchronously. */
   ask(answered: Http1Answered): void {
     const { state } = this
     if (state.kind === 'offered') return answered(true)
@@ -66,12 +67,15 @@ export class Http1Offer {
     else answered(false)
   }
 
-  /** The service has not chosen HTTP/1.1 on another connection. It may have been replaced. */
+  /**
+   * Discards a positive result after another connection failed to negotiate HTTP/1.1. The service
+   * may have been replaced.
+   */
   doubt(): void {
     if (this.isOffered) this.state = { kind: 'unknown' }
   }
 
-  /** Requests that wait for an answer are forgotten. */
+  /** Cancels the probe. Pending callbacks are never called. */
   close(): void {
     this.waiting = []
     this.cancelDial?.()

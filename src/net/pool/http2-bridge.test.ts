@@ -18,7 +18,7 @@ async function start(accept: (connection: Duplex) => void) {
   return { bridge, url: `http://127.0.0.1:${(bridge.address() as AddressInfo).port}` }
 }
 
-/** A response has begun; the test sends its further frames. */
+/** Starts a response, so that the test can send its remaining frames. */
 async function startResponse() {
   const peer = await Http2Peer.start(() => [HEAD])
   const connections: Duplex[] = []
@@ -32,7 +32,7 @@ async function startResponse() {
   return { peer, received, response, connection: connections[0] as Duplex }
 }
 
-/** A whole response waits for a slow client. */
+/** Sets up a complete response that is paused by a slow client. */
 async function startPaused() {
   const started = await startResponse()
   vi.spyOn(started.response, 'write').mockReturnValueOnce(false)
@@ -42,19 +42,19 @@ async function startPaused() {
   return started
 }
 
-test.each(['close', 'destroy'] as const)('%s before a response is no response', async (end) => {
+test.each(['close', 'destroy'] as const)('%s before the response head fails the request', async (end) => {
   const server = createServer().on('stream', (stream) => stream[end]())
   const { url } = await start((connection) => server.emit('connection', connection))
   await expect(fetch(url)).rejects.toThrow('fetch failed')
 })
 
-test('a response that a reset without an error truncates never ends cleanly', async () => {
+test('a response truncated by a NO_ERROR reset never ends cleanly', async () => {
   const { connection, received } = await startResponse()
   connection.write(Buffer.concat([frames.data(1, 'part'), frames.reset(1, 0)]))
   await expect(received.text()).rejects.toThrow('terminated')
 })
 
-test('a response that a leaving server truncates never ends cleanly', async () => {
+test('a response truncated by a server shutdown never ends cleanly', async () => {
   const { connection, received, peer } = await startResponse()
   connection.write(Buffer.concat([frames.data(1, 'part'), frames.goAway(1, 0)]))
   await peer.ping()
@@ -62,7 +62,7 @@ test('a response that a leaving server truncates never ends cleanly', async () =
   await expect(received.text()).rejects.toThrow('terminated')
 })
 
-test('a whole response that is cancelled while it waits frees its stream', async () => {
+test('cancelling a complete but paused response releases its stream', async () => {
   const { connection, response } = await startPaused()
   await once(response.destroy(), 'close')
   // The session ends only when it has no streams.
@@ -70,7 +70,7 @@ test('a whole response that is cancelled while it waits frees its stream', async
   await eventually(() => expect(connection.readableEnded).toBe(true))
 })
 
-test('a whole response that waits outlasts its connection', async () => {
+test('a complete but paused response can still be read after its connection closes', async () => {
   const { connection, received } = await startPaused()
   connection.destroy()
   expect(await received.text()).toBe('tail')

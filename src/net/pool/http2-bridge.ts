@@ -17,12 +17,13 @@ import { Http2ResponseBody } from './http2-response-body.ts'
 const { NGHTTP2_FLAG_END_STREAM } = constants
 
 /**
- * An HTTP/1.1 server that passes its requests to an HTTP/2 server of the same program, over one
- * connection in memory:
+ * Creates an HTTP/1.1 server that forwards its requests to an HTTP/2 server in the same process,
+ * over one in-memory connection:
  *
  *     HTTP/1.1 connections ──▶ node:http ──▶ HTTP/2 session ──accept──▶ server
  *
- * It uses node:http2, which that program has loaded already, so that the SDK carries no second one.
+ * It uses node:http2, which the host application has already loaded, so the SDK does not have to
+ * bundle a second implementation.
  */
 export function createHttp2Bridge(accept: (connection: Duplex) => void): Server {
   let session: ClientHttp2Session | undefined
@@ -30,7 +31,7 @@ export function createHttp2Bridge(accept: (connection: Duplex) => void): Server 
     const connection = new MemoryConnection()
     accept(connection.peer)
     const opened = connect('http://localhost', { createConnection: () => connection })
-    // Node 20.19 keeps a session without a connection as long as it has streams.
+    // Node 20.19 does not destroy a disconnected session while it still has streams.
     connection.once('close', () => opened.destroy())
     return opened.on('error', () => {})
   }
@@ -39,16 +40,16 @@ export function createHttp2Bridge(accept: (connection: Duplex) => void): Server 
     try {
       forward(session, request, response)
     } catch {
-      // The session ended just now, or it refuses the request.
+      // The session has just closed, or it rejected the request.
       response.writeHead(502).end()
     }
   })
 }
 
 /**
- * One end of a connection in memory. It accepts every write at once: HTTP/2 limits the bytes in
- * flight, and its sessions do not read while a write is unfinished, so `duplexPair` would block
- * both.
+ * One end of an in-memory connection. Writes complete immediately, since HTTP/2 flow control
+ * already bounds the data in flight. `duplexPair` would deadlock, because sessions do not read
+ * while a write is pending.
  */
 class MemoryConnection extends Duplex {
   readonly peer: MemoryConnection
@@ -107,7 +108,7 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
       return
     }
     const { status, fields } = framed.head
-    // node:http throws if a response that is not chunked announces trailers.
+    // node:http throws if a non-chunked response has a Trailer header.
     const isChunked = framed.framing.kind === 'chunked'
     response.writeHead(status, isChunked ? fields : withoutField(fields, 'trailer'))
     if (!isEmpty) response.flushHeaders()
@@ -125,7 +126,7 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
   response.on('close', () => body.cancel())
 }
 
-/** Calls `send` with fields, such as trailers, as node:http2 takes them. */
+/** Converts raw headers or trailers to the format that node:http2 expects, and calls `send`. */
 function sendFields<Sent>(
   fields: Readonly<Fields>,
   send: (headers: OutgoingHttpHeaders) => Sent,
@@ -134,7 +135,7 @@ function sendFields<Sent>(
   try {
     return send(Object.fromEntries(values))
   } catch (error) {
-    // Node refuses several lines of fields such as User-Agent. One line means the same (RFC 9110
+    // Node rejects duplicates of headers such as User-Agent. Joining them is equivalent (RFC 9110
     // §5.2).
     if (errorCode(error) !== 'ERR_HTTP2_HEADER_SINGLE_VALUE') throw error
     return send(Object.fromEntries([...values].map(joinLines)))
@@ -145,7 +146,7 @@ function joinLines([name, lines]: readonly [string, string[]]): [string, string]
   return [name, lines.join(name === 'cookie' ? '; ' : ', ')]
 }
 
-/** By lower-case name (RFC 9113 §8.2). */
+/** Groups header values by lowercase name (RFC 9113 §8.2). */
 function valuesByName(fields: Readonly<Fields>): Map<string, string[]> {
   const values = new Map<string, string[]>()
   for (let i = 0; i < fields.length; i += 2) {

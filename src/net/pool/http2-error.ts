@@ -1,7 +1,7 @@
 import type { Cause } from '../../http2/cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
 
-/** The names of RFC 9113 §7, by their code. */
+/** The error code names of RFC 9113 §7, indexed by code. */
 const CODE_NAMES = [
   'NO_ERROR',
   'PROTOCOL_ERROR',
@@ -19,9 +19,9 @@ const CODE_NAMES = [
   'HTTP_1_1_REQUIRED',
 ]
 
-/** The abnormal end of a request to an HTTP/2 service. */
+/** A request to an HTTP/2 service ended abnormally. */
 export class Http2Error extends Error {
-  /** Its kind, its reset code, and whether the service certainly did not process the request. */
+  /** The kind of failure, the reset code, and whether the request is known to be unprocessed. */
   readonly ending: Cause
 
   constructor(ending: Cause, message = describe(ending)) {
@@ -30,7 +30,7 @@ export class Http2Error extends Error {
   }
 }
 
-/** Whether the service wants the request over HTTP/1.1. */
+/** Whether the service responded with HTTP_1_1_REQUIRED. */
 export function requiresHttp1({ kind, code }: Cause): boolean {
   return code === ErrorCode.http11Required && (kind === 'peer-reset' || kind === 'peer-go-away')
 }

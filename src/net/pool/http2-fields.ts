@@ -6,9 +6,9 @@ import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { RequestHead, ResponseHead as Http2ResponseHead } from '../../http2/message.ts'
 
-/** The translation of heads between HTTP/1.1 and HTTP/2 (RFC 9113 §8.3). */
+/** Translates message heads between HTTP/1.1 and HTTP/2 (RFC 9113 §8.3). */
 
-/** The head of a request, without its scheme. Host becomes `:authority`. */
+/** Builds an HTTP/2 request head, without `:scheme`. Host becomes `:authority`. */
 export function requestHead(method: string, path: string, fields: Readonly<Fields>): RequestHead {
   const host = fieldValue(fields, 'host')
   const authority = host === '' ? undefined : host
@@ -19,12 +19,14 @@ export function responseHead({ status, fields }: Http2ResponseHead): ResponseHea
   return { status, reason: STATUS_CODES[status] ?? '', minorVersion: 1, fields: [...fields] }
 }
 
-/** Whether a response is not whole without its trailers. Any other may have some, too. */
+/** Whether a response is incomplete without its trailers. Other responses may have trailers too. */
 export function promisesTrailers(fields: Readonly<Fields>): boolean {
   return fieldValue(fields, 'trailer') !== undefined || isGrpc(fields)
 }
 
-/** A final head with what HTTP/1.1 needs in order to find the end of the body. */
+/**
+ * Chooses the HTTP/1.1 framing for a final HTTP/2 response, and adjusts Content-Length to match.
+ */
 export function framedResponse(
   head: ResponseHead,
   method: string,

@@ -19,7 +19,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A pool in front of a service that responds when the test does. */
+/** Starts a pool for a service whose responses the test controls. */
 async function start(options: Partial<Http2PoolOptions> = {}, streamsMax = 100) {
   const server = createServer({ settings: { maxConcurrentStreams: streamsMax } })
   const streams: ServerHttp2Stream[] = []
@@ -60,13 +60,13 @@ function request(connection: PooledHttp2Connection) {
   return { done, cancel: () => connection.cancel(stream) }
 }
 
-test('requests that come during a dial share its connection, and so do later ones', async () => {
+test('requests that arrive during a dial share its connection, as do later ones', async () => {
   const { pool } = await start()
   const obtained = await Promise.all([obtain(pool), obtain(pool)])
   expect(new Set([...obtained, await obtain(pool)]).size).toBe(1)
 })
 
-test('a new connection takes as many requests as the service says', async () => {
+test("a new connection accepts as many requests as the service's stream limit allows", async () => {
   const { pool, streams } = await start({}, 500)
   const used = new Set<PooledHttp2Connection>()
   for (let i = 0; i < 600; i++) {
@@ -80,7 +80,7 @@ test('a new connection takes as many requests as the service says', async () => 
   expect(used.size).toBe(2)
 })
 
-test('a full connection is joined by another one', async () => {
+test('a second connection is opened when the first is full', async () => {
   const { pool, streams } = await start({}, 1)
   const first = await obtain(pool)
   const pending = request(first)
@@ -98,7 +98,7 @@ test('a failed dial is reported to every request, and the next one dials again',
   await expect(obtain(pool)).rejects.toThrow('ECONNREFUSED')
 })
 
-test('an old connection gets no more requests', async () => {
+test('a connection past its maximum age gets no new requests', async () => {
   const { pool } = await start({ ageMaxMs: 1_000 })
   const first = await obtain(pool)
   request(first)
@@ -106,7 +106,7 @@ test('an old connection gets no more requests', async () => {
   expect((await obtain(pool)) === first).toBe(false)
 })
 
-test('a connection that stays silent until a request is cancelled is not used again', async () => {
+test('a connection that receives nothing before a request is cancelled is not reused', async () => {
   const { pool, streams } = await start()
   const first = await obtain(pool)
   const complete = request(first)
@@ -120,7 +120,7 @@ test('a connection that stays silent until a request is cancelled is not used ag
   expect((await obtain(pool)) === first).toBe(false)
 })
 
-test('after 100 cancelled requests a connection only completes those in progress', async () => {
+test('a connection is drained after 100 cancelled requests', async () => {
   const { pool, streams } = await start({}, 1_000)
   const first = await obtain(pool)
   const pending = request(first)
@@ -131,7 +131,7 @@ test('after 100 cancelled requests a connection only completes those in progress
   cancelled[0]?.cancel()
   expect((await obtain(pool)) === first).toBe(false)
   const { session } = streams[0] as ServerHttp2Stream
-  // Behind its acknowledgement, the service would know of a GOAWAY.
+  // Once this is acknowledged, the service would have received any GOAWAY.
   await new Promise((resolve) => session?.ping(resolve))
   expect(session?.closed).toBe(false)
   streams[0]?.respond({}, { endStream: true })
@@ -139,7 +139,7 @@ test('after 100 cancelled requests a connection only completes those in progress
   await eventually(() => expect(session?.closed).toBe(true))
 })
 
-/** A connection to a service that sends nothing by itself and never closes. */
+/** Connects to a service that never sends anything on its own and never closes. */
 async function startMute() {
   const server = createTcpServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {}).resume()
@@ -159,7 +159,7 @@ async function startMute() {
 test.each([
   ['no SETTINGS', []],
   ['SETTINGS that allow no stream', [frames.settings([[MAX_STREAMS, 0]])]],
-])('with %s in time the requests fail, and the next one dials again', async (_, sent) => {
+])('with %s before the timeout, the requests fail and the next one dials again', async (_, sent) => {
   const { pool, obtained, server, socket } = await startMute()
   for (const frame of sent) {
     socket.write(frame)
@@ -183,14 +183,14 @@ test.each([
   ['speaks HTTP/1.1', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'may not speak HTTP/2'],
   ['closes', Buffer.alloc(0), 'may not speak HTTP/2'],
   ['leaves', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'ended the HTTP/2'],
-])('a service that %s at once has processed no request', async (_, bytes, message) => {
+])('requests count as unprocessed if the service %s immediately', async (_, bytes, message) => {
   const { obtained, socket } = await startMute()
   socket.end(bytes)
   await expect(obtained).rejects.toThrow(message)
   await expect(obtained).rejects.toMatchObject({ ending: { isUnprocessed: true } })
 })
 
-test('a connection ends after the idle time, and never under a silent request', async () => {
+test('a connection closes after the idle timeout, but never while a quiet request is in flight', async () => {
   const { pool, streams } = await start({ idleTimeoutMs: 5_000 })
   const first = await obtain(pool)
   const pending = request(first)
@@ -204,7 +204,7 @@ test('a connection ends after the idle time, and never under a silent request', 
   expect(first.hasRoom).toBe(false)
 })
 
-test.each(['client', 'service'])('a session that the %s ends releases its socket', async (side) => {
+test.each(['client', 'service'])('a session closed by the %s releases its socket', async (side) => {
   const { obtained, socket } = await startMute()
   socket.write(frames.settings())
   const first = await obtained

@@ -13,25 +13,25 @@ import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 
 export interface Http2PoolOptions {
   readonly address: HostPort
-  /** For a TLS service. Called for every dial. */
+  /** Set for a TLS service. Called for every dial. */
   readonly tls: (() => ClientTls) | undefined
   readonly headBytesMax: number
   readonly idleTimeoutMs: number
-  /** The maximum age of a connection. 0 is no limit. */
+  /** The maximum connection age; 0 means unlimited. */
   readonly ageMaxMs: number
-  /** Interval of TCP keep-alive probes; 0 is none. */
+  /** The TCP keep-alive interval; 0 disables it. */
   readonly keepAliveMs: number
-  /** Receives the connection on which the service chose HTTP/1.1. */
+  /** Receives a connection on which the service negotiated HTTP/1.1. */
   readonly http1: (socket: Socket) => void
-  /** The service refused a request or a connection because it was not HTTP/1.1. */
+  /** Called when the service rejects a request or connection with HTTP_1_1_REQUIRED. */
   readonly requiresHttp1?: () => void
-  /** The most requests that share a connection, if the service allows as many. */
+  /** Maximum concurrent requests per connection. The service's own limit may be lower. */
   readonly streamsMax?: number
-  /** For the windows of responses, if several pools have one limit. */
+  /** A budget for response window growth, to share one limit between several pools. */
   readonly budget?: HeldBudget
 }
 
-/** Called once: with a connection that has room, or with the protocol that the service chose. */
+/** Called once, with an available connection, 'http/1.1' if the service chose that, or an error. */
 export type Http2Obtained = (outcome: PooledHttp2Connection | 'http/1.1' | Error) => void
 
 interface Dial {
@@ -45,19 +45,19 @@ interface Waiter {
 }
 
 const STREAMS_MAX = 1_000
-/** The share of the maximum age by which connections may expire sooner. */
+/** The fraction of the maximum age by which a connection may randomly expire early. */
 const AGE_JITTER = 0.2
-/** The most that the windows of all responses of a service grow together. */
+/** The total by which all response windows for one service may grow. */
 export const GROWTH_BYTES_MAX = 64 * 1024 * 1024
 
 /**
- * The HTTP/2 connections to one service. The first one with room takes each request, so there is
- * only one until the limit of concurrent streams, or a window that is used up, requires another.
- * Requests that come during a dial wait for it together:
+ * A pool of HTTP/2 connections to one service. Each request goes to the first connection with
+ * capacity, so a second is opened only when the first reaches its stream limit or exhausts its send
+ * window. Requests that arrive during a dial share that dial:
  *
- *     obtain ──▶ a connection with room ──────────────────────▶ request
- *        └─▶ waiting ──▶ dial ──ALPN h2─▶ its SETTINGS ───────▶ request
- *                          └─ALPN http/1.1─▶ the pool of HTTP/1.1 connections
+ *     acquire ──▶ an available connection ─────────────────────▶ request
+ *        └─▶ queued ──▶ dial ──ALPN h2─▶ its SETTINGS ─────────▶ request
+ *                         └─ALPN http/1.1─▶ the HTTP/1.1 connection pool
  */
 export class Http2Pool {
   private readonly options: Http2PoolOptions
@@ -75,12 +75,12 @@ export class Http2Pool {
     this.streamsMax = options.streamsMax ?? STREAMS_MAX
   }
 
-  /** Its connections, with those that are being dialled. */
+  /** The number of connections, including pending dials. */
   get size(): number {
     return this.connections.size + this.dials.size
   }
 
-  /** A connection that takes a request now, and `creditBytes` of its body. */
+  /** Finds a connection that can accept a request and `creditBytes` of its body right now. */
   withRoom(creditBytes: number): PooledHttp2Connection | undefined {
     for (const connection of this.connections) {
       if (connection.takes(creditBytes)) return connection
@@ -89,8 +89,8 @@ export class Http2Pool {
   }
 
   /**
-   * `creditBytes` must fit the first window of a connection. `obtained` may be called before this
-   * returns.
+   * Acquires a connection, dialling if needed. `creditBytes` must fit in a connection's initial
+   * window. `callback` may run synchronously.
    */
   obtain(obtained: Http2Obtained, creditBytes = 0): void {
     const connection = this.withRoom(creditBytes)
@@ -99,7 +99,7 @@ export class Http2Pool {
     this.dialIfFull()
   }
 
-  /** Closes all connections at once. Requests that wait for one are forgotten. */
+  /** Closes all connections immediately. Pending callbacks are never called. */
   close(): void {
     this.waiting = []
     for (const { timeout, cancel } of this.dials) {
@@ -109,14 +109,14 @@ export class Http2Pool {
     for (const connection of this.connections) connection.destroy()
   }
 
-  /** The most requests that the connections which have not started yet may take. */
+  /** The most requests that pending dials and starting connections could accept. */
   private get comingRoom(): number {
     let count = this.dials.size
     for (const { isStarting } of this.connections) if (isStarting) count += 1
     return count * this.streamsMax
   }
 
-  /** Dials for the requests that wait, unless new connections may still have room for them. */
+  /** Dials unless the connections being established may have enough capacity for all waiters. */
   private dialIfFull(): void {
     if (this.waiting.length > 0 && this.waiting.length > this.comingRoom) this.dial()
   }
@@ -137,7 +137,7 @@ export class Http2Pool {
     this.dials.add(dial)
   }
 
-  /** TCP is connected, or failed to. */
+  /** Handles the result of the TCP dial, and starts the TLS handshake if needed. */
   private connected(dial: Dial, tcp: Socket | Error): void {
     const { address, tls } = this.options
     if (tls === undefined || tcp instanceof Error) return this.dialled(dial, tcp)
@@ -168,7 +168,9 @@ export class Http2Pool {
     }
   }
 
-  /** A connection has not started. That concerns the requests for which no other one is coming. */
+  /**
+   * Reports a failed or HTTP/1.1 dial to the waiters that no other pending connection can serve.
+   */
   private tellWaiting(outcome: 'http/1.1' | Error): void {
     for (const { obtained } of this.waiting.splice(this.comingRoom)) obtained(outcome)
   }

@@ -4,17 +4,17 @@ import type { BodyFraming } from '../../http1/body/body-framing.ts'
 export interface Http2BodyHandler {
   /** Returning false pauses the body until `resume`. */
   readonly data: (bytes: Uint8Array) => boolean
-  /** Called for a whole body only, and before other listeners get the stream's `close`. */
+  /** Called only for a complete body, before other listeners receive the stream's `close` event. */
   readonly end: () => void
 }
 
 /**
- * Reads the body of a response from a stream of node:http2, and tells a whole body from a truncated
- * one. Node does not: both may have an `end` event and an `rstCode` of 0, and both may lack them.
+ * Reads a response body from a node:http2 stream and detects truncation. Node does not: complete
+ * and truncated bodies alike may or may not have an `end` event and an `rstCode` of 0.
  */
 export class Http2ResponseBody {
   private readonly stream: ClientHttp2Stream
-  /** Set from the head of the response until its end or its cancellation. */
+  /** Set from the response head until the body ends or is cancelled. */
   private handler: Http2BodyHandler | undefined
   private hasEndStream = false
   private missingBytes = Number.POSITIVE_INFINITY
@@ -22,8 +22,9 @@ export class Http2ResponseBody {
   /** `stream` must not have received anything yet. */
   constructor(stream: ClientHttp2Stream) {
     this.stream = stream
-    // No event or property shows END_STREAM. But only for this flag does Node push the end while
-    // the stream is still open: after a reset or a lost connection it closes the stream first.
+    // No event or property exposes END_STREAM. However, it is the only case in which Node pushes
+    // EOF while the stream is still open; after a reset or a lost connection, Node closes the
+    // stream first.
     const push = stream.push.bind(stream)
     stream.push = (chunk: unknown, encoding) => {
       if (chunk === null && !stream.closed) this.hasEndStream = true
@@ -33,7 +34,7 @@ export class Http2ResponseBody {
     stream.prependListener('close', () => this.closed())
   }
 
-  /** Begins to read, after the head of the response. */
+  /** Starts reading the body. Call after the response head has arrived. */
   read(framing: BodyFraming, handler: Http2BodyHandler): void {
     this.handler = handler
     if (framing.kind === 'none') this.missingBytes = 0
@@ -42,16 +43,16 @@ export class Http2ResponseBody {
   }
 
   resume(): void {
-    // Before there is a response, this would discard its first bytes.
+    // Resuming before `read` would discard the first bytes of the body.
     if (this.handler !== undefined) this.stream.resume()
   }
 
-  /** Ends the stream in both directions. The handler is not called again. */
+  /** Cancels the stream in both directions. The handler is not called again. */
   cancel(): void {
     this.handler = undefined
     // Node 22 aborts if a stream that waits for trailers is closed while its frames are being read.
     setImmediate(() => this.stream.close(constants.NGHTTP2_CANCEL))
-    // Node keeps a stream that has closed without an error until all of it is read.
+    // Node retains a cleanly closed stream until all its data has been read.
     this.stream.resume()
   }
 
@@ -68,11 +69,11 @@ export class Http2ResponseBody {
     const { handler, stream } = this
     this.handler = undefined
     if (this.isWhole) handler?.end()
-    // After a reset with NO_ERROR, Node would wait for ever for an upload that has no credit.
+    // After a NO_ERROR reset, Node would wait forever for an upload blocked by flow control.
     if (stream.closed && stream.rstCode === constants.NGHTTP2_NO_ERROR) stream.destroy()
   }
 
-  /** A paused stream closes with its connection. It still has its unread bytes: about a window. */
+  /** Delivers the remaining data (about one window) of a paused stream whose connection closed. */
   private closed(): void {
     const { stream } = this
     if (this.handler === undefined || !this.isWhole) return

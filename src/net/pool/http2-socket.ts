@@ -4,12 +4,15 @@ import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
 import { inTurns, TurnShare } from '../loop/turn-share.ts'
 import { SocketOutput } from '../socket/socket-output.ts'
 
-/** How long a service has to take the last bytes and to close its side. */
+/** How long the service has to read the remaining data and close its side. */
 const LINGER_MS = 2_000
 
 type Core = Pick<Connection<ConnectionHost>, 'receive' | 'setCongested' | 'lost'>
 
-/** The socket of an HTTP/2 client. The frames of one turn leave in one write. */
+/**
+ * Connects an HTTP/2 client to its socket. Frames are batched into one write per event-loop
+ * iteration.
+ */
 export class Http2Socket implements Flushable {
   private readonly socket: Socket
   private readonly turn: TurnFlush
@@ -25,7 +28,7 @@ export class Http2Socket implements Flushable {
     this.output = new SocketOutput(socket, { congested: (is) => this.core?.setCongested(is) })
   }
 
-  /** Begins to read. `received` is called after the events of each read. */
+  /** Starts reading. `afterRead` is called once each read's events have been dispatched. */
   start(core: Core, received?: () => void): void {
     this.core = core
     const read = (bytes: Buffer): void => {
@@ -50,7 +53,7 @@ export class Http2Socket implements Flushable {
     this.output.flush()
   }
 
-  /** Sends what was written, and closes. */
+  /** Flushes pending writes and closes the socket. */
   close(): void {
     const { socket } = this
     this.output.flush()

@@ -7,7 +7,9 @@ import { Http2Error } from './http2-error.ts'
 import { requestHead } from './http2-fields.ts'
 import { Http2Socket } from './http2-socket.ts'
 
-/** Sends a GET over HTTP/2 without TLS, and resolves with its status. The caller closes `tcp`. */
+/**
+ * Sends a GET over cleartext HTTP/2 (h2c) and resolves with its status. The caller closes `tcp`.
+ */
 export async function askOverHttp2(tcp: Socket, target: string, fields: Fields): Promise<number> {
   const socket = new Http2Socket(tcp, new TurnFlush())
   const host = { write: (bytes: Uint8Array) => socket.write(bytes), closed: ignore }

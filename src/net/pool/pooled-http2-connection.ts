@@ -16,65 +16,70 @@ import { Http2Socket } from './http2-socket.ts'
 const FIELDS_MAX = 2_000
 
 /**
- * Requests that either side may reset on one connection. Servers end a connection, with all other
- * requests on it, when there are too many: nginx when 385 streams arrive at once, and Node after
- * 1,000 requests that were cancelled or malformed.
+ * The connection is retired after this many stream resets by either side. Servers close a
+ * connection, with all its requests, when they see too many: nginx when 385 streams arrive at once,
+ * and Node after 1,000 cancelled or malformed requests.
  */
 const RESETS_MAX = 100
 
 /**
- * Bytes of bodies that the service may have discarded, on one connection. nginx takes 8 MiB of them
- * for a flood, and ends the connection.
+ * The connection is retired once the service may have discarded this much request body data. nginx
+ * treats 8 MiB as a flood and closes the connection.
  */
 const UNREAD_BYTES_MAX = 6 * 1024 * 1024
 
-/** A cancelled request that waited for so long without a byte from the service is a bad sign. */
+/**
+ * If a request is cancelled after this long without any data from the service, the connection may
+ * be dead.
+ */
 const SILENCE_MS = 1_000
 
-/** A service begins with its SETTINGS (RFC 9113 §3.4), which must allow a request. */
+/** The timeout for the service's initial SETTINGS (RFC 9113 §3.4), which must allow a stream. */
 const SETTINGS_TIMEOUT_MS = 10_000
 
 const TICK_MS = 1_000
 
 export interface Http2ConnectionOptions {
   readonly scheme: 'http' | 'https'
-  /** For requests without a host. */
+  /** The default `:authority`, for requests without a host. */
   readonly authority: string
-  /** The most requests at once, if the service allows as many. */
+  /** Maximum concurrent requests. The service's own limit may be lower. */
   readonly streamsMax: number
   readonly headBytesMax: number
-  /** How long it is kept without a request; 0 is no limit. */
+  /** How long an idle connection is kept open; 0 means forever. */
   readonly idleTimeoutMs: number
-  /** When it gets no more requests; those in progress are completed. */
+  /** When the connection stops accepting requests. In-flight requests still complete. */
   readonly retireAtMs: number
   readonly turn: TurnFlush
   readonly budget: HeldBudget
-  /** The service refused a request because it was not HTTP/1.1. */
+  /** Called when the service rejects a request with HTTP_1_1_REQUIRED. */
   readonly requiresHttp1: () => void
-  /** The connection may have room now. */
+  /** Called when the connection may have gained capacity. */
   readonly changed: () => void
-  /** The last call, with an error if the connection never had room. */
+  /** The final callback. `error` is set if the connection never became ready. */
   readonly closed: (error: Error | undefined) => void
 }
 
 /**
- * A connection to a service that speaks HTTP/2 (RFC 9113), shared by many requests. It takes none
- * before the service has said how many it allows, so that none is refused for that reason.
+ * A multiplexed HTTP/2 connection (RFC 9113) to a service. It accepts no requests until the service
+ * has advertised its stream limit, so that none is refused for exceeding it.
  */
 export class PooledHttp2Connection implements ConnectionHost {
   private readonly options: Http2ConnectionOptions
   private readonly socket: Http2Socket
   private readonly core: ClientConnection
   private readonly ticker: NodeJS.Timeout
-  /** Runs until the connection has room for the first time. */
+  /** The SETTINGS timeout, which runs until the connection can first accept a request. */
   private deadline: NodeJS.Timeout | undefined
   private isLate = false
   private resetCount = 0
   private unreadBytes = 0
   private usedMs = performance.now()
-  /** The time of the first request after the service's last byte. */
+  /** When the first request was sent since data last arrived from the service. */
   private silentSinceMs: number | undefined
-  /** Whether it has completed a request, so that the service may have closed it meanwhile. */
+  /**
+   * Whether a request has completed on this connection, so the service may have closed it as idle.
+   */
   hasServed = false
 
   constructor(socket: Socket, options: Http2ConnectionOptions) {
@@ -85,7 +90,7 @@ export class PooledHttp2Connection implements ConnectionHost {
       streamsMax: options.streamsMax,
       headBytesMax: options.headBytesMax,
       fieldsMax: FIELDS_MAX,
-      // The windows and the budget bound the memory. A slow client is no reason for a reset.
+      // The windows and the budget already bound memory, so never reset a slow client's stream.
       heldBytesMax: Number.POSITIVE_INFINITY,
       budget: options.budget,
     }
@@ -98,22 +103,22 @@ export class PooledHttp2Connection implements ConnectionHost {
     }, SETTINGS_TIMEOUT_MS).unref()
   }
 
-  /** Whether it still waits for settings that allow a request. */
+  /** Whether the connection is still waiting for SETTINGS that allow a stream. */
   get isStarting(): boolean {
     return this.deadline !== undefined
   }
 
-  /** Whether it takes another request now. */
+  /** Whether the connection can accept another request now. */
   get hasRoom(): boolean {
     if (this.isStarting) return false
-    // However short its life, a connection serves the requests that waited for it.
+    // Even with a very short maximum age, serve the requests that waited for this connection.
     if (this.core.hasOpened && performance.now() >= this.options.retireAtMs) this.retire()
     return this.core.canOpen
   }
 
   /**
-   * Whether it has room, and credit for these bytes. Go's server returns the credit of a connection
-   * only when a handler reads, so a body that one has not read holds up all others.
+   * Whether the connection can accept a request and has send window for `creditBytes`. Go's server
+   * replenishes the connection window only as handlers read, so one unread body blocks all others.
    */
   takes(creditBytes: number): boolean {
     return this.hasRoom && this.core.sendWindowBytes >= creditBytes
@@ -124,44 +129,46 @@ export class PooledHttp2Connection implements ConnectionHost {
     return this.socket.error
   }
 
-  /** Sends the head of a request. The connection must have room. */
+  /** Sends a request head. Requires `hasCapacity`. */
   request(head: Omit<RequestHead, 'scheme'>, hasBody: boolean, handler: StreamHandler): Stream {
     const { scheme } = this.options
     const { method, authority = this.options.authority, path, fields } = head
     const stream = this.core.open({ method, scheme, authority, path, fields }, hasBody, handler)
-    assert(stream !== undefined, 'a request gets a connection that has room')
+    assert(stream !== undefined, 'the connection must have capacity for the request')
     this.usedMs = performance.now()
     this.silentSinceMs ??= this.usedMs
     return stream
   }
 
-  /** Ends a stream at once, and drops its bytes. Its handler is not called any more. */
+  /** Resets a stream and discards its data. Its handler receives no further calls. */
   cancel(stream: Stream, code: number = ErrorCode.cancel): void {
     const { isClosed } = stream
     stream.reset(code)
     if (isClosed) return
-    // The service may be unreachable by now, and a dead connection must not get every request.
+    // The service may have become unreachable, and a dead connection must not get every request.
     const isSilent = performance.now() - (this.silentSinceMs ?? Infinity) > SILENCE_MS
     this.countReset()
     if (isSilent) this.retire()
   }
 
-  /** Counts bytes that the service may discard. Negative: it has read them. */
+  /**
+   * Tracks body bytes that the service may discard. Pass a negative count once it has read them.
+   */
   countUnread(byteCount: number): void {
     this.unreadBytes += byteCount
     if (this.unreadBytes > UNREAD_BYTES_MAX) this.retire()
   }
 
-  /** Learns from the end of a stream, for the requests that follow. */
+  /** Updates the connection's health from the way a stream closed. */
   streamClosed(cause: Cause | undefined): void {
     if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
     else if (requiresHttp1(cause)) this.options.requiresHttp1()
-    // Node refuses requests with this code while others use up the memory of their connection.
+    // Node rejects requests with this code while other streams use up the session's memory.
     else if (cause.code === ErrorCode.enhanceYourCalm) this.retire()
     else this.countReset()
   }
 
-  /** Takes no more requests, and closes when those in progress are complete. */
+  /** Stops accepting requests, and closes once the in-flight ones complete. */
   retire(): void {
     this.core.goAway()
   }
@@ -170,7 +177,7 @@ export class PooledHttp2Connection implements ConnectionHost {
     this.core.close(ErrorCode.none)
   }
 
-  // Services for the core.
+  // ConnectionHost implementation.
 
   write(bytes: Uint8Array): void {
     this.socket.write(bytes)

@@ -5,78 +5,75 @@ import { inTurns, TurnShare } from '../loop/turn-share.ts'
 
 /** The current user of a pooled socket. */
 export interface PooledSocketHandler {
-  /** Whose turn a new TLS connection waits for. Users without a client share one turn. */
+  /** The client under which a new TLS handshake is queued. Users without one share a queue. */
   readonly client?: string
-  /** Received bytes. They change after this returns. */
+  /** Data was received. The buffer is reused after this call returns. */
   received(chunk: Uint8Array): void
-  /** The peer's FIN. */
+  /** The peer sent FIN. */
   ended(): void
-  /** The socket accepts bytes again. */
+  /** The socket can accept writes again. */
   drained(): void
-  /** The socket has closed, with an error if it failed or could not be dialled. */
+  /** The socket closed. `error` is set if it failed or could not be dialled. */
   lost(error: Error | undefined): void
 }
 
 type WriteCallback = (error?: Error | null) => void
 
-/**
- * The number of bytes that may be written before the connection exists. With more, the writer has
- * to wait.
- */
+/** How many bytes may be queued before the connection is established. More causes backpressure. */
 const WAITING_BYTES_MAX = 64 * 1024
 
 /**
- * A response is long from so many reads on. Each TLS record is a read, however small, so a service
- * that writes a few bytes at a time could fill whole turns of the event loop.
+ * After this many reads, a response is subject to the event-loop quota. Each TLS record is one
+ * read, however small, so a service that writes a few bytes at a time could monopolize the loop.
  */
 const FREE_READS = 64
 
 /**
- * A connection to a service. Bytes that are written while it is dialled are queued. The listeners
- * of its socket are set once; only its user changes.
+ * A pooled connection to a service. Writes are queued while it is being dialled. Socket listeners
+ * are attached once; only the user changes between requests.
  *
- *     dialling ──▶ connected ──▶ (in use ⇄ idle) ──▶ gone
+ *     dialling ──▶ connected ──▶ (in use ⇄ idle) ──▶ closed
  */
 export class PooledSocket implements Flushable {
-  /** Undefined until the connection exists. */
+  /** Undefined until connected. */
   socket: Socket | undefined
   private waiting: (Uint8Array | string)[] = []
   private waitingBytes = 0
   private cancelDial: (() => void) | undefined
-  /** Dials again if the service closed the socket before anything was written to it. */
+  /** Replaces the socket if the service turns out to have closed it before the first write. */
   private redial: (() => void) | undefined
   user: PooledSocketHandler | undefined
-  /** Whether it has served a request before, so that the service may have closed it meanwhile. */
+  /** Whether the socket has served a request before, so the service may have closed it as idle. */
   reused = false
   idleSinceMs = 0
-  /** The time after which it is not used again. */
+  /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY
-  /** Called when the service closed it while it was idle. */
+  /** Called if the service closes the socket while it is idle. */
   closedIdle: (() => void) | undefined
-  /** The number of bytes received since the socket was taken. */
+  /** Bytes received since the socket was last taken from the pool. */
   receivedBytes = 0
-  /** Whether the service has ever sent a byte on it. */
+  /** Whether the service has ever sent data on this socket. */
   hasReceived = false
-  /** The id of the only client connection that this one serves, because a user logged in on it. */
+  /** The ID of the client connection that this socket is pinned to by connection-bound auth. */
   boundTo: string | undefined
-  /** A user logged in on it without a known client connection, so it serves no further request. */
+  /** Set after connection-bound auth from an unknown client connection, which forbids any reuse. */
   isSpent = false
   private readonly turn: TurnFlush
   private readonly share: TurnShare
-  /** The reads that brought `receivedBytes`. */
+  /** The number of reads that make up `receivedBytes`. */
   private readCount = 0
   private onData: (chunk: Buffer) => void = () => {}
   private error: Error | undefined
   private writeError: Error | undefined
 
-  /** Long responses are read within `share`, which the sockets of a pool have together. */
+  /** `quota` limits the event-loop time of long responses, and is shared by the pool's sockets. */
   constructor(user: PooledSocketHandler | undefined, turn: TurnFlush, share = new TurnShare()) {
     this.share = share
     this.user = user
     this.turn = turn
   }
 
-  /** Starts to dial. The result is reported after this returns. */
+  /** Starts dialling. The result is always reported asynchronously. */
   dial(dial: (done: (outcome: Socket | Error) => void) => () => void): void {
     this.cancelDial = dial((outcome) => {
       this.cancelDial = undefined
@@ -85,18 +82,18 @@ export class PooledSocket implements Flushable {
     })
   }
 
-  /** From now on the socket may have a user: no other client connection gets it. */
+  /** Pins the socket to one client connection, because it may now be authenticated as a user. */
   bind(connectionId: string | undefined): void {
     if (connectionId === undefined) this.isSpent = true
     else this.boundTo = connectionId
   }
 
-  /** Whether it can be written to. */
+  /** Whether the socket is writable. */
   get isUsable(): boolean {
     return this.socket?.writable === true
   }
 
-  /** Whether a write has to wait for `drained`. */
+  /** Whether the writer must wait for `drained`. */
   get needsDrain(): boolean {
     return this.socket?.writableNeedDrain === true || this.waitingBytes > WAITING_BYTES_MAX
   }
@@ -110,8 +107,8 @@ export class PooledSocket implements Flushable {
   }
 
   /**
-   * Writes at the end of the turn. A head and a body that were written together are sent together,
-   * and a request right after another one finds the service still running.
+   * Queues a write until the end of the event-loop iteration. A head and body written together are
+   * thus sent together, and back-to-back requests reach the service while it is still running.
    */
   write(bytes: Uint8Array | string): void {
     const socket = this.socket
@@ -131,12 +128,12 @@ export class PooledSocket implements Flushable {
     this.socket?.uncork()
   }
 
-  /** Gives the socket to another owner, and removes all listeners. */
+  /** Removes all listeners and returns the socket, for another owner to use. */
   detach(): Socket {
     const socket = this.socket
     assert(socket !== undefined, 'only a connected socket can be detached')
     this.user = undefined
-    // Restores the socket's own methods, so that its new owner gets errors of writes.
+    // Undo `deferWriteErrors`, so that the new owner sees write errors.
     Reflect.deleteProperty(socket, '_write')
     Reflect.deleteProperty(socket, '_writev')
     this.unhear(socket)
@@ -151,7 +148,7 @@ export class PooledSocket implements Flushable {
     socket.off('close', this.onClose)
   }
 
-  /** Closes the connection, which is then not reused. */
+  /** Closes the connection instead of returning it to the pool. */
   destroy(): void {
     this.user = undefined
     this.redial = undefined
@@ -161,11 +158,11 @@ export class PooledSocket implements Flushable {
     this.socket?.destroy()
   }
 
-  /** Takes a socket that has connected. */
+  /** Adopts a connected socket. */
   connect(socket: Socket): void {
     this.socket = socket
     this.deferWriteErrors(socket)
-    // Bytes for no user must close the socket at once, before another request takes it.
+    // Data on an idle socket must close it immediately, before another request can take it.
     const read = (chunk: Buffer): void => void this.read(chunk)
     const isFree = (): boolean =>
       this.user === undefined || this.receivedBytes === 0 || this.readCount < FREE_READS
@@ -178,7 +175,7 @@ export class PooledSocket implements Flushable {
     this.sendWaiting(socket)
   }
 
-  /** Continues on the connection of an idle socket, instead of the one that it has yet to dial. */
+  /** Cancels the pending dial and takes over the connection of an idle socket instead. */
   takeOver(idle: PooledSocket): void {
     this.cancelDial?.()
     this.cancelDial = undefined
@@ -200,9 +197,9 @@ export class PooledSocket implements Flushable {
   }
 
   /**
-   * Checks for the peer's FIN before the first write, for requests that must not be sent twice. A
-   * FIN that has already arrived is reported before the second turn from now ends. Then `redial`
-   * gets another socket, and the user does not notice.
+   * Delays the first write to check for a FIN from the peer, for requests that must not be retried.
+   * A FIN that has already arrived is reported within two event-loop iterations. In that case
+   * `redial` transparently gets another socket.
    */
   lookBeforeWriting(redial: () => void): void {
     this.redial = redial
@@ -215,7 +212,7 @@ export class PooledSocket implements Flushable {
     )
   }
 
-  /** The peer closed the socket before the first write. */
+  /** Replaces a socket that the peer closed before the first write. */
   private replace(redial: () => void): void {
     const { socket } = this
     if (socket !== undefined) {
@@ -238,8 +235,9 @@ export class PooledSocket implements Flushable {
   }
 
   /**
-   * Ignores errors of writes until reading finds the end. A service may respond and close during an
-   * upload. Node destroys a socket at the first failed write, and would lose the unread response.
+   * Defers write errors until the read side reaches EOF. A service may respond and close during an
+   * upload, and Node would destroy the socket on the first failed write, losing the unread
+   * response.
    */
   private deferWriteErrors(socket: Socket): void {
     const write = socket._write.bind(socket)
@@ -252,9 +250,9 @@ export class PooledSocket implements Flushable {
     if (writev !== undefined) socket._writev = (chunks, done) => writev(chunks, deferred(done))
   }
 
-  // An idle socket that receives bytes or an end is closed.
+  // An idle socket is closed if it receives data or a FIN.
 
-  /** Processes received bytes. Returns whether the socket should read on. */
+  /** Handles received data. Returns whether the socket should keep reading. */
   read(chunk: Uint8Array): boolean {
     this.readCount = this.receivedBytes === 0 ? 1 : this.readCount + 1
     this.receivedBytes += chunk.length

@@ -5,7 +5,7 @@ import { TurnFlush } from '../loop/turn-flush.ts'
 import { DIAL_TIMEOUT_MS, isDialFailure } from '../socket/dial-failure.ts'
 import { SocketPool } from './socket-pool.ts'
 
-test('SocketPool: a service that is late with its handshake is unreachable', async () => {
+test('SocketPool: a service whose TLS handshake times out is reported as unreachable', async () => {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })

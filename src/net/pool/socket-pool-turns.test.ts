@@ -13,7 +13,10 @@ const authority = new TestAuthority()
 const certificate = readCertificate(authority.issue())
 const ca = readFileSync(authority.cert)
 
-/** A pool of an echo service. A quiet client uses one connection, and all places are taken. */
+/**
+ * A pool for an echo service, where a quiet client uses one connection and all handshake slots are
+ * taken.
+ */
 async function start(reuse = 'all') {
   const server = createServer(certificate, (socket) => socket.on('error', () => {}).pipe(socket))
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -47,7 +50,7 @@ async function start(reuse = 'all') {
   return { pool, ask, used, tls, freePlace: () => places.pop()?.() }
 }
 
-test('SocketPool: a dial waits for its turn, and one that was cancelled is left out', async () => {
+test('SocketPool: dials are queued, and a cancelled one is skipped', async () => {
   const { ask, tls, freePlace } = await start()
   ask('noisy').pooled.destroy()
   const waiting = [ask('noisy'), ask('noisy')]
@@ -57,7 +60,8 @@ test('SocketPool: a dial waits for its turn, and one that was cancelled is left 
 })
 
 test.each([true, false])(
-  'SocketPool: a waiting request takes the connection that its client releases (replayable: %s)',
+  'SocketPool: a queued request takes over a connection released by the same client ' +
+    '(replayable: %s)',
   async (isReplayable) => {
     const { pool, ask, used } = await start()
     const { socket } = used
@@ -69,7 +73,7 @@ test.each([true, false])(
   },
 )
 
-test('SocketPool: a client whose requests wait leaves idle connections to the others', async () => {
+test('SocketPool: a client with queued requests leaves idle connections to other clients', async () => {
   const { pool, ask, used } = await start()
   ask('noisy')
   pool.release(used)
@@ -78,7 +82,7 @@ test('SocketPool: a client whose requests wait leaves idle connections to the ot
   expect(ask('quiet').pooled).toBe(used)
 })
 
-test('SocketPool: a connection closed right after its release is not handed on', async () => {
+test('SocketPool: a connection that closes right after its release is not handed to a queued request', async () => {
   const { pool, ask, used } = await start()
   const { pooled } = ask('quiet')
   pool.release(used)
@@ -87,7 +91,7 @@ test('SocketPool: a connection closed right after its release is not handed on',
   expect(pooled.socket).toBeUndefined()
 })
 
-test('SocketPool: a request that may not reuse a connection takes none over', async () => {
+test('SocketPool: a request that must not reuse connections does not take over a released one', async () => {
   const { pool, ask, used } = await start('idempotent')
   const { pooled } = ask('quiet', false)
   pool.release(used)

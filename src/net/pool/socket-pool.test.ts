@@ -95,7 +95,7 @@ async function dialled(from: SocketPool): Promise<PooledSocket> {
   return pooled
 }
 
-test('SocketPool: takes the socket that was used last first', async () => {
+test('SocketPool: reuses the most recently used socket first', async () => {
   const from = pool()
   const [first, second] = [await dialled(from), await dialled(from)]
   from.release(first)
@@ -106,7 +106,7 @@ test('SocketPool: takes the socket that was used last first', async () => {
   expect([first.reused, first.receivedBytes]).toEqual([true, 0])
 })
 
-test('PooledSocket: sends all writes of a turn together at its end', async () => {
+test('PooledSocket: batches all writes of an event-loop iteration', async () => {
   const pooled = await dialled(pool())
   const socket = socketOf(pooled)
   pooled.write('a head and ')
@@ -117,7 +117,7 @@ test('PooledSocket: sends all writes of a turn together at its end', async () =>
   expect(socket.writableLength).toBe(0)
 })
 
-test('SocketPool: keeps a socket that was idle for too long for this request', async () => {
+test('SocketPool: skips but keeps a socket that has been idle too long for this request', async () => {
   const from = pool()
   const pooled = await dialled(from)
   from.release(pooled)
@@ -125,7 +125,7 @@ test('SocketPool: keeps a socket that was idle for too long for this request', a
   expect(from.take(new Noting(), Infinity)).toBe(pooled)
 })
 
-test('SocketPool: closes sockets above the maximum of idle ones', async () => {
+test('SocketPool: closes idle sockets above the limit', async () => {
   const from = pool({ idleMax: 1 })
   const [first, second] = [await dialled(from), await dialled(from)]
   from.release(first)
@@ -133,21 +133,21 @@ test('SocketPool: closes sockets above the maximum of idle ones', async () => {
   expect([socketOf(first).destroyed, socketOf(second).destroyed]).toEqual([false, true])
 })
 
-test('SocketPool: a socket bound to a client connection serves no other one', async () => {
+test('SocketPool: a socket pinned to a client connection serves no other client', async () => {
   const from = pool({ idleMax: 1 })
   const [bound, plain] = [await dialled(from), await dialled(from)]
   bound.boundTo = 'a'
   from.release(bound)
   expect(from.take(new Noting(), Infinity)).toBeUndefined()
   expect(from.takeBound(new Noting(), 'b')).toBeUndefined()
-  // It does not count towards the maximum of the others.
+  // A pinned socket does not count towards the limit for shared sockets.
   from.release(plain)
   expect(from.take(new Noting(), Infinity)).toBe(plain)
   expect(from.takeBound(new Noting(), 'a')).toBe(bound)
   expect(from.takeBound(new Noting(), 'a')).toBeUndefined()
 })
 
-test('SocketPool: closes the oldest of too many bound sockets', async () => {
+test('SocketPool: closes the oldest pinned socket when there are too many', async () => {
   const from = pool({ idleMax: 1 })
   const sockets = [await dialled(from), await dialled(from), await dialled(from)] as const
   for (const [i, id] of ['a', 'b', 'b'].entries()) {
@@ -159,7 +159,7 @@ test('SocketPool: closes the oldest of too many bound sockets', async () => {
   expect(socketOf(sockets[2]).destroyed).toBe(true)
 })
 
-test('SocketPool: does not reuse a socket with a login of an unknown client', async () => {
+test('SocketPool: does not reuse a socket authenticated by an unknown client', async () => {
   const from = pool()
   const spent = await dialled(from)
   spent.isSpent = true
@@ -167,7 +167,7 @@ test('SocketPool: does not reuse a socket with a login of an unknown client', as
   expect(socketOf(spent).destroyed).toBe(true)
 })
 
-test('SocketPool: closes an idle socket that receives bytes or an end', async () => {
+test('SocketPool: closes an idle socket that receives data or a FIN', async () => {
   const from = pool()
   const [first, second] = [await dialled(from), await dialled(from)]
   from.release(first)
@@ -179,7 +179,7 @@ test('SocketPool: closes an idle socket that receives bytes or an end', async ()
   expect(from.take(new Noting(), Infinity)).toBeUndefined()
 })
 
-test('PooledSocket: reports the end and the close once', async () => {
+test('PooledSocket: reports FIN and close once each', async () => {
   const user = new Noting()
   const pooled = pool().dial(user)
   await user.until(() => user.text === 'hi')
@@ -190,7 +190,7 @@ test('PooledSocket: reports the end and the close once', async () => {
   expect(user.events).toEqual(['ended', 'lost'])
 })
 
-test('PooledSocket: queues writes while dialling, and asks to wait above the limit', async () => {
+test('PooledSocket: queues writes while dialling, and signals backpressure above the limit', async () => {
   const user = new Noting()
   const pooled = pool().dial(user)
   pooled.write('a head')
@@ -212,7 +212,7 @@ test('PooledSocket: a refused connection is reported with an error', async () =>
   expect(user.events).toEqual(['broken'])
 })
 
-test('PooledSocket: reads the bytes before a reset, which is not reported as an end', async () => {
+test('PooledSocket: delivers data received before a reset, and does not report the reset as a FIN', async () => {
   const user = new Noting()
   const pooled = pool().dial(user)
   await user.until(() => user.text === 'hi')
@@ -289,7 +289,7 @@ test.each([
   ['none', true, false],
   ['none', false, false],
 ] as const)(
-  'SocketPool: reuse %s, replayable %s: an idle socket is used: %s',
+  'SocketPool: with reuse %s and replayable %s, uses an idle socket: %s',
   async (reuse, safe, used) => {
     const from = pool({ reuse })
     const idle = await dialled(from)
@@ -314,7 +314,7 @@ test('SocketPool: a non-idempotent request gets another socket after a FIN', asy
   expect([heard.toString(), user.events]).toEqual(['a head', []])
 })
 
-test('SocketPool: after an early close, only non-idempotent requests dial', async () => {
+test('SocketPool: after the service closes an idle socket early, only non-idempotent requests dial a new one', async () => {
   const from = pool()
   const [early, idle] = [await dialled(from), await dialled(from)]
   from.release(early)

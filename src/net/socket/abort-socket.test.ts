@@ -26,7 +26,7 @@ test('the peer of an aborted socket sees a reset', async () => {
 test.each([
   ['has just ended', (socket: Socket) => void socket.end()],
   ['ends behind bytes', (socket: Socket) => void socket.end('last words')],
-])('a socket that %s closes too', async (_name, end) => {
+])('closes a socket that %s', async (_name, end) => {
   const { socket } = await pair()
   end(socket)
   abortSocket(socket)
@@ -34,7 +34,7 @@ test.each([
   expect(socket.destroyed).toBe(true)
 })
 
-test('a socket that is still connecting closes', async () => {
+test('closes a socket that is still connecting', async () => {
   const { port } = (await pair()).peer.address() as AddressInfo
   const socket = connect({ host: '127.0.0.1', port })
   socket.end()

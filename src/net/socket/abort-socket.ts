@@ -4,9 +4,9 @@ import { errorCode } from '../../std/errors.ts'
 import { connectionBelow } from './socket-below-tls.ts'
 
 /**
- * Resets a connection (RST), so that the peer cannot take it for an orderly end. A TLS socket
- * itself cannot be reset; the connection below it can. Where that is not reachable, the missing
- * close_notify tells a careful peer (RFC 8446 §6.1).
+ * Resets a connection (RST), so that the peer cannot mistake it for a clean close. For TLS, the
+ * underlying TCP socket is reset. If that is not accessible, the missing close_notify still tells a
+ * careful peer (RFC 8446 §6.1).
  */
 export function abortSocket(socket: Socket): void {
   if (socket instanceof TLSSocket) {
@@ -28,15 +28,15 @@ function resetNow(socket: Socket): void {
   try {
     socket.resetAndDestroy()
   } catch (error) {
-    // A Unix socket has no reset.
+    // Unix sockets cannot be reset.
     if (errorCode(error) !== 'ERR_INVALID_HANDLE_TYPE') throw error
     socket.destroy()
   }
 }
 
 /**
- * A FIN has been handed to libuv but not yet to the operating system, which takes a turn of the
- * event loop. In that turn libuv refuses a reset, and Node would never close the socket.
+ * Whether a FIN has been handed to libuv but not yet to the kernel, which takes one event-loop
+ * iteration. During that time libuv rejects a reset, and Node would never close the socket.
  */
 function isShuttingDown(socket: Socket): boolean {
   return socket.writableEnded && !socket.writableFinished && socket.writableLength === 0

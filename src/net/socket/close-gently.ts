@@ -1,16 +1,16 @@
 import type { Socket } from 'node:net'
 
-/** How long a peer may go on sending after the last byte was written to it; the default. */
+/** The default time that a peer may keep sending after our last write. */
 const LINGER_MS = 2_000
 
-/** How much the peer may send meanwhile, about: a flooding peer does not stop by itself. */
+/** Roughly how much the peer may send while we linger. A flooding peer never stops on its own. */
 const LINGER_BYTES_MAX = 1_048_576
 const LOOK_MS = 50
 
 /**
- * Closes a connection whose peer may still be sending: all written bytes go out, then FIN, and
- * bytes that arrive meanwhile are dropped. A close with unread input would make the operating
- * system send RST, which can destroy the last response before the peer has read it (RFC 9112 §9.6).
+ * Performs a lingering close: flushes all writes, sends FIN, and discards incoming data for a
+ * while. Closing with unread input would make the kernel send RST, which can destroy the last
+ * response before the peer has read it (RFC 9112 §9.6).
  */
 export function closeGently(socket: Socket, lingerMs = LINGER_MS): void {
   socket.end(() => {

@@ -2,10 +2,10 @@ import { describeError, errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
 
-/** How long a service may take to accept a connection, with the handshake of TLS. */
+/** The timeout for connecting to a service, including the TLS handshake. */
 export const DIAL_TIMEOUT_MS = 10_000
 
-/** The error of a dial that took longer. */
+/** The error for a dial that exceeds DIAL_TIMEOUT_MS. */
 export const DIAL_TIMED_OUT = Object.assign(new Error('connect ETIMEDOUT'), {
   code: 'ETIMEDOUT',
   syscall: 'connect',
@@ -15,8 +15,8 @@ export const DIAL_TIMED_OUT = Object.assign(new Error('connect ETIMEDOUT'), {
 const DIAL_CALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
 
 /**
- * Whether the error or its cause means that no connection was made, so that no written byte can
- * have reached the peer. Node tries all addresses of a name and reports their failures in an
+ * Whether the error or its cause means that no connection was established, so no data can have
+ * reached the peer. Node tries every address of a host and reports the failures as an
  * AggregateError.
  */
 export function isDialFailure(error: unknown): boolean {
@@ -26,7 +26,7 @@ export function isDialFailure(error: unknown): boolean {
   return isDialFailure(error.cause)
 }
 
-/** Go's words, which logs of the Go Piko have too. */
+/** Go's wording for system errors, to match the logs of the Go Piko. */
 const WORDS: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset by peer',
@@ -37,12 +37,12 @@ const WORDS: Readonly<Record<string, string>> = {
   EAI_AGAIN: 'the name servers do not respond',
 }
 
-/** An error of the operating system in words: `connection refused`. */
+/** Returns a readable description of a system error, such as `connection refused`. */
 export function explainSystemError(error: Error): string {
   return WORDS[errorCode(error) ?? ''] ?? describeError(error)
 }
 
-/** Why `target` could not be dialled: `dial tcp 127.0.0.1:3000: connection refused`. */
+/** Formats a dial error, for example `dial tcp 127.0.0.1:3000: connection refused`. */
 export function describeDialFailure(error: Error, target: SocketAddress): string {
   if ('path' in target) return `dial unix ${target.path}: ${explainSystemError(error)}`
   if (error instanceof AggregateError) {
@@ -55,7 +55,9 @@ export function describeDialFailure(error: Error, target: SocketAddress): string
   return `dial tcp ${formatHostPort({ ...target, host })}: ${explainSystemError(error)}`
 }
 
-/** Why no connection to a service could be opened, with the words of its dialer if it has some. */
+/**
+ * Formats a failure to connect to a service, preferring the dialer's TLS explanation if it has one.
+ */
 export function describeServiceFailure(
   error: Error,
   service: SocketAddress,

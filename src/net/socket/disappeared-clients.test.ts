@@ -8,7 +8,7 @@ function connection(hasClientEnded: boolean) {
   return { hasClientEnded, progress: 0, disappear: vi.fn<() => void>() }
 }
 
-test('DisappearedClients: only silent connections whose client has ended are reset', () => {
+test('AbandonedConnections: resets only connections that are half-closed and idle', () => {
   const clients = new DisappearedClients<ReturnType<typeof connection>>()
   const [open, silent, busy] = [connection(false), connection(true), connection(true)]
   for (const one of [open, silent, busy]) clients.add(one)
@@ -22,7 +22,7 @@ test('DisappearedClients: only silent connections whose client has ended are res
   clients.stop()
 })
 
-test('DisappearedClients: a client that has just ended has a second', () => {
+test('AbandonedConnections: a client that has just half-closed gets a one-second grace period', () => {
   const clients = new DisappearedClients<ReturnType<typeof connection>>()
   const client = connection(false)
   clients.add(client)
@@ -36,7 +36,7 @@ test('DisappearedClients: a client that has just ended has a second', () => {
   clients.stop()
 })
 
-test('DisappearedClients: before `start` no connection is reset', () => {
+test('AbandonedConnections: resets nothing before `start`', () => {
   const clients = new DisappearedClients<ReturnType<typeof connection>>()
   const client = connection(true)
   clients.add(client)

@@ -1,23 +1,22 @@
-/** A client's TCP connection, as DisappearedClients sees it. */
+/** The view of a client's TCP connection that AbandonedConnections needs. */
 export interface ClientConnection {
-  /** The client has ended its direction. A client that has disappeared looks the same. */
+  /** Whether the client has sent FIN. A half-close and a full close look the same. */
   readonly hasClientEnded: boolean
-  /** Grows with every byte that the connection carries, in either direction. */
+  /** A counter that increases with every byte transferred in either direction. */
   readonly progress: number
-  /** Resets the connection; bytes that the client has sent are still delivered to the service. */
+  /** Resets the connection. Data that the client already sent is still delivered to the service. */
   disappear(): void
 }
 
-/** After this time without a byte, a half-closed client counts as gone. */
+/** A half-closed connection that is idle for this long is considered abandoned. */
 const QUIET_MS = 1_000
 const LOOK_MS = 250
 
 /**
- * The TCP connections of a program, for its shutdown. A client that closed its socket looks like
- * one that ended its direction and waits for a response: the kernel tells the difference only when
- * something is written to it. A service that never writes would delay the shutdown for the whole
- * grace period. So a shutdown resets the connections whose client has ended and that carry no
- * bytes.
+ * Tracks TCP connections so that graceful shutdown can reset abandoned ones. A client that has
+ * closed its socket looks the same as one that half-closed and awaits a response; only a write
+ * reveals the difference. A service that never writes would thus delay shutdown for the whole grace
+ * period, so connections that are half-closed and idle are reset.
  */
 export class DisappearedClients<T extends ClientConnection> implements Iterable<T> {
   private readonly connections = new Map<T, { progress: number; sinceMs: number }>()
@@ -39,7 +38,7 @@ export class DisappearedClients<T extends ClientConnection> implements Iterable<
     this.connections.delete(connection)
   }
 
-  /** From now on connections of disappeared clients are reset, until `stop`. */
+  /** Starts resetting abandoned connections, until `stop` is called. */
   start(): void {
     this.timer ??= setInterval(() => this.look(performance.now()), LOOK_MS).unref()
   }

@@ -1,9 +1,11 @@
 import type { Server, Socket } from 'node:net'
 
-/** A step that each connection takes before its protocol begins; `next` goes on with the socket. */
+/**
+ * Middleware that runs on each new connection before the protocol handler, which `next` invokes.
+ */
 export type ConnectionStep = (socket: Socket, next: () => void) => void
 
-/** Puts a step before the present `connection` listeners of a server. */
+/** Inserts a step before a server's current `connection` listeners. */
 export function addFirstStep(server: Server, step: ConnectionStep): void {
   const listeners = server.rawListeners('connection')
   server.removeAllListeners('connection')
@@ -15,20 +17,20 @@ export function addFirstStep(server: Server, step: ConnectionStep): void {
 }
 
 export interface FirstBytesOptions {
-  /** Takes the next bytes. True: it needs no more. */
+  /** Consumes the next chunk. Returns true once it has seen enough. */
   readonly take: (chunk: Buffer) => boolean
-  /** How long the bytes may take, in milliseconds; 0 is no limit. */
+  /** The timeout for the initial bytes; 0 disables it. */
   readonly timeoutMs: number
   /**
-   * The bytes that were read are in the socket again. `take` may want more: the client was too
-   * slow, or ended its side.
+   * Called once the bytes have been put back into the socket. They may be incomplete, if the client
+   * timed out or sent FIN.
    */
   readonly done: () => void
 }
 
 /**
- * Reads the beginning of a connection, which stays in the socket. Nearly all clients send it in one
- * piece. A connection that breaks off meanwhile is closed without a call of `done`.
+ * Peeks at the start of a connection, leaving the bytes in the socket. Almost all clients send them
+ * in one chunk. If the connection fails in the meantime, it is closed and `done` is not called.
  */
 export function readFirstBytes(socket: Socket, { take, timeoutMs, done }: FirstBytesOptions): void {
   const first = socket.read() as Buffer | null
@@ -51,7 +53,7 @@ export function readFirstBytes(socket: Socket, { take, timeoutMs, done }: FirstB
   const readOn = (): void => {
     const next = socket.read() as Buffer | null
     if (next !== null) chunks.push(next)
-    // At the end of the stream there is nothing to read.
+    // `read` returns null at EOF.
     if (next === null || take(next)) finish()
   }
   const timer = timeoutMs === 0 ? undefined : setTimeout(finish, timeoutMs)

@@ -5,7 +5,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { joinSockets } from './join-sockets.ts'
 import { boundPort, listen } from './listen.ts'
 
-test('joinSockets: a side that has left ends a stream that the other keeps sending', async () => {
+test('joinSockets: when one side disconnects, the other is closed even though it keeps sending', async () => {
   const service = createServer({ allowHalfOpen: true })
   const joining = createServer({ allowHalfOpen: true }, (client) => {
     joinSockets(

@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net'
 
-/** Carries bytes and FINs in both directions; an abort of one socket resets the other. */
+/**
+ * Pipes data and FINs between two sockets in both directions. If one aborts, the other is reset.
+ */
 export function joinSockets(a: Socket, b: Socket): void {
   for (const [socket, other] of [
     [a, b],
@@ -8,8 +10,8 @@ export function joinSockets(a: Socket, b: Socket): void {
   ] as const) {
     socket.pipe(other)
     socket.on('error', () => socket.destroy())
-    // An aborted connection must not look like one that ended with a FIN. One that sent its FIN
-    // and then refuses bytes is aborted, too: the other side would go on writing for ever.
+    // An abort must not look like a clean close. A socket that sent FIN and then rejects writes
+    // also counts as aborted, or the other side would keep writing forever.
     const closed = (): void => {
       if (!socket.readableEnded || !socket.writableFinished) other.resetAndDestroy()
     }

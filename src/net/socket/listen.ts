@@ -2,21 +2,20 @@ import type { Server, Socket } from 'node:net'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 
-/** Listening on a port failed; the message says what to do about it. */
+/** Listening on a port failed. The message suggests a fix. */
 export class ListenError extends CodedError<'listen'> {
   override readonly name = 'ListenError'
 }
 
 /**
- * Connections that may wait to be accepted, if the operating system allows as many: all clients and
- * agents connect at once after a node restarts. With Node's default of 511 the others are lost or
- * reset.
+ * The listen backlog, subject to the kernel's limit. All clients and agents reconnect at once after
+ * a node restarts, and with Node's default of 511 the excess would be dropped or reset.
  */
 const BACKLOG = 4_096
 
 /**
- * Listens and returns the address in use, with the real port where 0 was given. `what` names the
- * port in errors: `proxy`. Rejects with a ListenError.
+ * Starts listening and returns the bound address, with the actual port if 0 was requested.
+ * `portName` (such as `proxy`) appears in errors. Rejects with a ListenError.
  */
 export async function listen(server: Server, address: HostPort, what: string): Promise<HostPort> {
   await new Promise<void>((resolve, reject) => {
@@ -38,13 +37,13 @@ export async function listen(server: Server, address: HostPort, what: string): P
   return { host: address.host, port: bound.port }
 }
 
-/** The port of a server that listens; 0 before. */
+/** Returns the port that a server is bound to, or 0 if it is not listening. */
 export function boundPort(server: Server): number {
   const bound = server.address()
   return bound === null || typeof bound === 'string' ? 0 : bound.port
 }
 
-/** Gives a server a connection that another process has accepted. */
+/** Hands a server a connection that another process accepted. */
 export function adoptConnection(server: Server, socket: Socket): void {
   const { allowHalfOpen } = server as Server & { readonly allowHalfOpen?: boolean }
   socket.allowHalfOpen = allowHalfOpen === true
@@ -56,12 +55,12 @@ const PRIVILEGES =
   'AmbientCapabilities=CAP_NET_BIND_SERVICE, or lower net.ipv4.ip_unprivileged_port_start ' +
   'with sysctl'
 
-/** The error for a socket that could not be bound. `ifTaken` is the remedy for a port in use. */
+/** Builds the error for a failed bind. `inUseHint` is the suggested fix if the port is in use. */
 export function listenError(
   address: HostPort,
   what: string,
   cause: Error,
-  ifTaken = 'stop what uses it or choose another',
+  ifTaken = 'stop the process that uses it or choose another port',
 ): ListenError {
   return new ListenError('listen', explain(address, what, cause, ifTaken), { cause })
 }

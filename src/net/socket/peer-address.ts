@@ -5,19 +5,19 @@ import type { HostPort } from '../../std/host-port.ts'
 import { connectionBelow } from './socket-below-tls.ts'
 
 /**
- * The address of a socket's peer, '' when it is gone. A dual-stack socket reports IPv4 peers as
- * IPv4-mapped IPv6 addresses (RFC 4291 §2.5.5.2); logs and limits use the IPv4 form.
+ * Returns the peer's IP, or '' if the socket is closed. A dual-stack socket reports IPv4 peers as
+ * IPv4-mapped IPv6 addresses (RFC 4291 §2.5.5.2), which are converted to IPv4 for logs and limits.
  */
 export function peerAddress({ remoteAddress = '' }: Socket): string {
   return remoteAddress.startsWith('::ffff:') ? remoteAddress.slice(7) : remoteAddress
 }
 
-/** The client at `host` with its port, which is 0 unless the client is the socket's peer. */
+/** Pairs a client IP with its source port, which is 0 unless the client is the socket's peer. */
 export function withPeerPort(socket: Socket, host: string): HostPort {
   return { host, port: host === peerAddress(socket) ? (socket.remotePort ?? 0) : 0 }
 }
 
-/** The header that names the client of a socket to a service with the PROXY protocol. */
+/** Builds the PROXY protocol header that identifies a socket's client to a service. */
 export function proxyHeaderFor(socket: Socket, clientAddress: string): Uint8Array {
   const { localAddress = '', localPort = 0 } = socket
   return proxyHeaderOf({
@@ -26,7 +26,7 @@ export function proxyHeaderFor(socket: Socket, clientAddress: string): Uint8Arra
   })
 }
 
-/** Gives a socket the address of the client for which a load balancer opened it. */
+/** Overrides a socket's remote address with the client address reported by a load balancer. */
 export function setPeer(socket: Socket, { host, port }: HostPort): void {
   Object.defineProperties(socket, {
     remoteAddress: { value: host, configurable: true },
@@ -34,12 +34,12 @@ export function setPeer(socket: Socket, { host, port }: HostPort): void {
   })
 }
 
-/** Whether the socket has its address from a load balancer, by `setPeer`. */
+/** Whether the socket's remote address was overridden by `setPeer`. */
 export function hasProxiedPeer(socket: Socket): boolean {
   return Object.hasOwn(socket, 'remoteAddress')
 }
 
-/** Gives a TLS socket the address that the connection below it was given. */
+/** Copies an overridden remote address from the underlying TCP socket to a TLS socket. */
 export function inheritPeer(socket: TLSSocket): void {
   const below = connectionBelow(socket)
   if (below === undefined || !hasProxiedPeer(below)) return

@@ -4,15 +4,15 @@ import { readFirstBytes } from './first-bytes.ts'
 import { setPeer } from './peer-address.ts'
 
 export interface ProxiedClientOptions {
-  /** How long the header may take, in milliseconds; 0 is no limit. */
+  /** The timeout for the PROXY protocol header; 0 disables it. */
   readonly timeoutMs: number
-  /** Gets whether the connection began with a whole header; only then may it be used. */
+  /** Receives whether a complete header was read. The connection must not be used otherwise. */
   readonly done: (hasHeader: boolean) => void
 }
 
 /**
- * Reads the header of the PROXY protocol from a connection of a load balancer. From then on the
- * socket has the address and port of the client, and begins with the client's first byte.
+ * Consumes the PROXY protocol header on a connection from a load balancer. Afterwards the socket
+ * reports the client's address and port, and its data starts with the client's first byte.
  */
 export function readProxiedClient(socket: Socket, { timeoutMs, done }: ProxiedClientOptions): void {
   let header: ProxyHeader

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 
 /**
- * The bytes of the write in flight that the operating system has not accepted. `writableLength`
- * changes only when it has accepted all of them, which takes minutes on a slow link.
+ * Returns the bytes of the current write that the kernel has not yet accepted. `writableLength`
+ * changes only once the whole write is accepted, which can take minutes on a slow link.
  */
 export function queuedBytesOf(
   socket: Socket & { _handle?: { writeQueueSize?: number } | null },

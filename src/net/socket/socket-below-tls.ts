@@ -2,8 +2,8 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 
 /**
- * The TCP connection below a TLS socket that a server accepted. Node has no public name for it:
- * callers must work without it.
+ * Returns the TCP socket underlying a server-side TLS socket. This relies on a Node internal, so
+ * callers must handle undefined.
  */
 export function connectionBelow(socket: TLSSocket): Socket | undefined {
   return (socket as TLSSocket & { _parent?: Socket | null })._parent ?? undefined

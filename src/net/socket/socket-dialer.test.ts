@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { isDialFailure } from './dial-failure.ts'
 import { SocketDialer } from './socket-dialer.ts'
 
-/** A network in which nothing connects until the test says so. */
+/** A fake network in which the test decides when each attempt connects. */
 class Network {
   /** Addresses in the order of the attempts. */
   readonly tried: string[] = []
@@ -60,7 +60,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-test('a round trip of 300 ms and a dead address in front: the second address connects', () => {
+test('connects to the second address when the first is dead and the RTT is 300 ms', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   vi.advanceTimersByTime(250)
@@ -71,7 +71,7 @@ test('a round trip of 300 ms and a dead address in front: the second address con
   expect(network.at('192.0.2.1').destroyed).toBe(true)
 })
 
-test('an attempt that is slower than its head start goes on, and may still win', () => {
+test('an attempt keeps running after its delay has passed, and can still win', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   vi.advanceTimersByTime(900)
@@ -80,7 +80,7 @@ test('an attempt that is slower than its head start goes on, and may still win',
   expect(network.at('192.0.2.2').destroyed).toBe(true)
 })
 
-test('head starts grow', () => {
+test('the delay between attempts grows', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2', '192.0.2.3'])
   network.dial()
   vi.advanceTimersByTime(250 + 374)
@@ -89,7 +89,7 @@ test('head starts grow', () => {
   expect(network.tried).toHaveLength(3)
 })
 
-test('a failed attempt makes room for the next one at once', async () => {
+test('a failed attempt starts the next one immediately', async () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   await network.fail('192.0.2.1')
@@ -99,7 +99,7 @@ test('a failed attempt makes room for the next one at once', async () => {
 test.each([
   ['IPv6', ['2001:db8::1', '2001:db8::2', '192.0.2.1'], '192.0.2.1'],
   ['IPv4', ['192.0.2.1', '192.0.2.2', '2001:db8::1'], '2001:db8::1'],
-])('with %s broken the other family is tried second', (_family, addresses, live) => {
+])('with %s broken, the other address family is tried second', (_family, addresses, live) => {
   const network = new Network(addresses)
   network.dial()
   vi.advanceTimersByTime(250)
@@ -108,7 +108,7 @@ test.each([
   expect(network.outcomes).toEqual([network.at(live)])
 })
 
-test('an address that did not connect is tried last in the next dial, but is tried', () => {
+test('an address that did not connect is still tried in the next dial, but last', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   vi.advanceTimersByTime(250)

@@ -10,7 +10,7 @@ import {
 import { BoundedMap } from '../../std/bounded-map.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 
-/** The options of the dialled socket; the dialer adds the address. */
+/** Socket options for a dial. The dialer adds the address. */
 export interface SocketOptions {
   readonly allowHalfOpen?: boolean
   readonly noDelay?: boolean
@@ -20,8 +20,8 @@ export interface SocketOptions {
 }
 
 /**
- * Called once: with a socket that has just connected, or with the error why no address of the host
- * did. A data listener that is added before this returns misses nothing.
+ * Called once, with the connected socket or with an error if no address could be reached. A data
+ * listener added synchronously in this callback misses nothing.
  */
 export type Dialled = (outcome: Socket | Error) => void
 
@@ -34,10 +34,10 @@ export function formatSocketAddress(address: SocketAddress): string {
   return 'path' in address ? address.path : formatHostPort(address)
 }
 
-/** Linux has 108 bytes for the path of a socket and its NUL; Node cuts longer ones off. */
+/** Linux allows 108 bytes for a socket path, including the NUL. Node truncates longer paths. */
 const UNIX_PATH_BYTES_MAX = 107
 
-/** The path in `unix:/path`; undefined for other addresses, and for a path that is too long. */
+/** Parses `unix:/path`. Returns undefined for other addresses, or if the path is too long. */
 export function unixPathOf(addr: string): string | undefined {
   const path = /^unix:\/*(\/[^\0/][^\0]*)$/.exec(addr)?.[1]
   return Buffer.byteLength(path ?? '') > UNIX_PATH_BYTES_MAX ? undefined : path
@@ -45,11 +45,11 @@ export function unixPathOf(addr: string): string | undefined {
 
 /** Opens connections to a service: a SocketDialer, or one that adds TLS. */
 export interface ServiceDialer extends Pick<SocketDialer, 'dial'> {
-  /** Why the service refused, in words. Undefined: the error is one of the operating system. */
+  /** Describes why the service refused the connection. Returns undefined for system errors. */
   readonly explain?: (error: Error) => string | undefined
 }
 
-/** The dialer's access to the operating system; tests replace it. */
+/** The system calls that the dialer uses, which tests can replace. */
 export interface DialerHost {
   readonly lookup: (
     host: string,
@@ -58,14 +58,18 @@ export interface DialerHost {
   readonly connect: (options: TcpConnectOptions) => Socket
 }
 
-/** How long the first attempt has before the second one starts (RFC 8305 §5). */
+/**
+ * The Connection Attempt Delay: how long to wait before starting the next attempt (RFC 8305 §5).
+ */
 const HEAD_START_MS = 250
-/** Each further head start is longer, so that a slow link does not carry all attempts together. */
+/**
+ * The delay grows with each attempt, so that a slow link is not loaded with all of them at once.
+ */
 const HEAD_START_GROWTH = 1.5
 const HEAD_START_MAX_MS = 2_000
-/** The most addresses of one name that are tried. */
+/** Maximum number of addresses to try for one host name. */
 const ADDRESSES_MAX = 32
-/** How long an address that did not connect in its head start is tried last. */
+/** How long an address is tried last after it failed to connect within its attempt delay. */
 const AVOID_MS = 60_000
 const AVOIDED_MAX = 1_024
 
@@ -75,28 +79,28 @@ const SYSTEM: DialerHost = {
 }
 
 /**
- * Opens TCP connections by racing attempts over all addresses of a name (RFC 8305, Happy Eyeballs).
- * An attempt that has not succeeded in its head start goes on while the next one begins, and the
- * first to connect wins:
+ * Opens TCP connections by racing all addresses of a host (Happy Eyeballs, RFC 8305). An attempt
+ * that has not connected within its delay keeps running while the next one starts, and the first to
+ * connect wins:
  *
  *     a  ├──────────────────────── no SYN-ACK ─────── … destroyed
  *     b  ·250 ms·├── connected: the winner
  *     c                · begins 375 ms after b, or as soon as another one has failed
  *
- * Node's own `autoSelectFamily` ends an attempt after 250 ms, so that no address of a name with
- * several ever connects over a link with a longer round trip. The dialer remembers for a while
- * which addresses did not connect, and tries those last.
+ * Node's `autoSelectFamily` instead aborts each attempt after 250 ms, so a host with several
+ * addresses is unreachable over a link with a higher RTT. The dialer also remembers for a while
+ * which addresses did not connect, and tries them last.
  */
 export class SocketDialer {
   private readonly host: DialerHost
-  /** By address: until when it is tried last. */
+  /** Maps each address to the time until which it is tried last. */
   private readonly avoided = new BoundedMap<string, number>(AVOIDED_MAX)
 
   constructor(host: DialerHost = SYSTEM) {
     this.host = host
   }
 
-  /** Returns a function that cancels the dial: `done` is then not called any more. */
+  /** Returns a function that cancels the dial, after which `done` is not called. */
   dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
     if ('path' in target) return dialPath(target.path, options, done)
     const family = isIP(target.host)
@@ -114,7 +118,7 @@ export class SocketDialer {
     }
   }
 
-  /** Like `dial`, for a host whose addresses the caller has looked up: at least one. */
+  /** Like `dial`, for a host that the caller has already resolved to at least one address. */
   dialResolved(
     addresses: readonly LookupAddress[],
     target: HostPort,
@@ -141,7 +145,10 @@ export class SocketDialer {
     return () => race.end()
   }
 
-  /** In the resolver's order, families in turn (RFC 8305 §4), avoided addresses last. */
+  /**
+   * Keeps the resolver's order, but interleaves families (RFC 8305 §4) and puts avoided addresses
+   * last.
+   */
   private sorted(addresses: readonly LookupAddress[]): readonly LookupAddress[] {
     const first = addresses.filter(({ family }) => family === addresses[0]?.family)
     const second = addresses.filter(({ family }) => family !== addresses[0]?.family)
@@ -164,7 +171,7 @@ export class SocketDialer {
 
 interface RaceHost {
   readonly connect: (address: LookupAddress) => Socket
-  /** The address failed, or had not connected when its head start was over. */
+  /** Called if the address failed, or did not connect within its attempt delay. */
   readonly slow: (address: LookupAddress) => void
   readonly connected: (address: LookupAddress) => void
   readonly done: Dialled
@@ -185,7 +192,7 @@ class DialRace {
     this.host = host
   }
 
-  /** Starts the next attempt, if an address is left. */
+  /** Starts the next attempt, if any addresses remain. */
   next(): void {
     clearTimeout(this.timer)
     const address = this.addresses[this.begun]
@@ -240,7 +247,10 @@ function dialPath(path: string, options: SocketOptions, done: Dialled): () => vo
   }
 }
 
-/** The error in Node's form: the only one, or an AggregateError with the code of the first. */
+/**
+ * Combines errors as Node does: a single error as is, or an AggregateError with the first one's
+ * code.
+ */
 function allFailed(errors: readonly Error[]): Error {
   const [first] = errors
   if (first !== undefined && errors.length === 1) return first

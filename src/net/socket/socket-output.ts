@@ -1,27 +1,27 @@
 import type { Socket } from 'node:net'
 
-/** Smaller pieces are joined, which is cheaper than several writes. */
+/** Chunks up to this size are coalesced, which is cheaper than several writes. */
 const JOINED_BYTES_MAX = 4_096
 
-/** So many bytes leave before the end of the turn: their credit keeps the upstreams sending. */
+/** A batch this large is flushed early, so that window updates keep the upstreams sending. */
 const BATCH_BYTES_MAX = 96 * 1024
 
-/** With so many unsent bytes, bodies wait in their streams, which then take turns. */
+/** With this many unsent bytes the socket is congested, and streams queue their data instead. */
 const UNSENT_BYTES_MAX = 128 * 1024
 
 export interface SocketOutputHandler {
-  /** Whether the socket is full. Repeated with `true` when a full socket has taken bytes. */
+  /** Signals backpressure. Called with `true` again whenever a congested socket makes progress. */
   congested(isCongested: boolean): void
 }
 
-/** Gathers the frames of a connection, and writes them to its socket together. */
+/** Batches a connection's frames into as few socket writes as possible. */
 export class SocketOutput {
   private readonly socket: Socket
   private readonly handler: SocketOutputHandler
   private pieces: Uint8Array[] = []
   private pieceBytes = 0
   private isCongested = false
-  /** The time at which bytes began to wait, or the socket last took a batch. */
+  /** When data was first queued, or when the socket last accepted a batch. */
   private movedMs = 0
 
   constructor(socket: Socket, handler: SocketOutputHandler) {
@@ -53,7 +53,7 @@ export class SocketOutput {
     this.handler.congested(true)
   }
 
-  /** For how long the socket has taken none of the bytes that wait. */
+  /** How long the socket has had pending data without making progress. */
   stalledMs(nowMs: number): number {
     return this.socket.writableLength === 0 ? 0 : nowMs - this.movedMs
   }

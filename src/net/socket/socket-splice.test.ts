@@ -67,7 +67,7 @@ class FakeStream implements Stream {
   }
 }
 
-/** A splice of a fake stream with a real socket, and the other end of that. */
+/** Splices a fake stream with a real socket, and returns the socket's peer too. */
 async function spliced(closed?: () => void, halfCloses?: boolean) {
   const server = createServer({ allowHalfOpen: true })
   server.listen(0, '127.0.0.1')
@@ -85,7 +85,7 @@ async function spliced(closed?: () => void, halfCloses?: boolean) {
   return { stream, socket, peer, splice: new Splice(stream, socket, closed, halfCloses) }
 }
 
-test('bytes and ends pass in both directions independently', async () => {
+test('data and FINs are forwarded independently in each direction', async () => {
   const { stream, peer, splice } = await spliced()
   peer.end('up')
   await stream.until(() => stream.ended)
@@ -98,7 +98,7 @@ test('bytes and ends pass in both directions independently', async () => {
   expect([bytes.toString(), stream.isClosed]).toEqual(['down', false])
 })
 
-test('a full stream pauses the socket until it drains', async () => {
+test('stream backpressure pauses the socket until the stream drains', async () => {
   const { stream, socket, peer, splice } = await spliced()
   stream.takes = false
   peer.write('a')
@@ -109,7 +109,7 @@ test('a full stream pauses the socket until it drains', async () => {
   await stream.until(() => stream.text === 'ab')
 })
 
-test('credit goes back when the socket has taken the bytes', async () => {
+test('the window is replenished once the socket has accepted the data', async () => {
   const { stream, peer, splice } = await spliced()
   splice.data(Buffer.alloc(1_000))
   expect(stream.consumedBytes).toBe(1_000)
@@ -130,7 +130,7 @@ test('a lost socket resets the stream and calls `closed`', async () => {
   await expect.poll(() => closed).toBe(1)
 })
 
-test('a lost stream resets the socket: a cut never looks like an end', async () => {
+test('a lost stream resets the socket, so truncation never looks like a clean close', async () => {
   const { peer, splice } = await spliced()
   const ended: string[] = []
   peer.on('end', () => ended.push('end'))
@@ -140,7 +140,7 @@ test('a lost stream resets the socket: a cut never looks like an end', async () 
   expect(ended).toEqual([])
 })
 
-/** A peer that does not end its direction; it receives the end, and the socket closes anyway. */
+/** A peer that never sends FIN. It receives ours, and the socket still closes. */
 async function closesInOrder({ peer, socket }: { peer: Socket; socket: Socket }): Promise<string> {
   const heard: string[] = []
   peer.on('data', (bytes: Buffer) => heard.push(bytes.toString()))
@@ -149,7 +149,7 @@ async function closesInOrder({ peer, socket }: { peer: Socket; socket: Socket })
   return heard.join(' ')
 }
 
-test('without half-close the stream’s end is the end of both directions', async () => {
+test('without half-close, the end of the stream closes both directions', async () => {
   const { stream, splice, ...ends } = await spliced(undefined, false)
   splice.data(Buffer.from('last words'))
   splice.end()
@@ -159,7 +159,7 @@ test('without half-close the stream’s end is the end of both directions', asyn
   expect([stream.ended, stream.text, stream.isClosed]).toEqual([true, '', false])
 })
 
-test('without half-close the socket’s end is the end of both directions', async () => {
+test("without half-close, the socket's FIN closes both directions", async () => {
   const { stream, splice, ...ends } = await spliced(undefined, false)
   ends.peer.end('bye')
   await stream.until(() => stream.ended)
@@ -168,7 +168,7 @@ test('without half-close the socket’s end is the end of both directions', asyn
   expect([stream.text, stream.isClosed, stream.consumedBytes]).toEqual(['bye', false, 4])
 })
 
-test('a stream whose peer has ended both directions closes the socket in order', async () => {
+test("the socket closes gracefully when the stream's peer ends both directions", async () => {
   const { splice, ...ends } = await spliced()
   splice.data(Buffer.from('last words'))
   splice.end()

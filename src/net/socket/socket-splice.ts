@@ -5,7 +5,7 @@ import { closeGently } from './close-gently.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { ClientConnection } from './disappeared-clients.ts'
 
-/** The part of a stream that a connection to a service needs. */
+/** The subset of a tunnel stream that a service connection needs. */
 export type SplicedStream = Pick<
   Stream,
   | 'attach'
@@ -19,36 +19,36 @@ export type SplicedStream = Pick<
   | 'peerEnded'
 >
 
-/** How long the socket's peer may go on sending when both directions have ended. */
+/** How long the socket's peer may keep sending after both directions have ended. */
 const LINGER_MS = 500
 
 /**
- * Joins a stream and a socket, byte for byte, in both directions:
+ * Splices a stream and a socket together, copying bytes in both directions:
  *
- *     socket data ──▶ stream.write   false → socket pauses until drain
- *     socket end  ──▶ stream.end     (half-close, the other direction goes on)
- *     socket lost ──▶ stream.reset
- *     stream data ──▶ socket.write   credit goes back when the socket took the bytes
- *     stream end  ──▶ socket.end
- *     stream lost ──▶ RST on the socket, so that a cut never looks like an end
+ *     socket data  ──▶ stream.write   false pauses the socket until drain
+ *     socket end   ──▶ stream.end     half-close; the other direction continues
+ *     socket lost  ──▶ stream.reset
+ *     stream data  ──▶ socket.write   the window is replenished once the socket accepts the bytes
+ *     stream end   ──▶ socket.end
+ *     stream lost  ──▶ RST on the socket, so that truncation never looks like a clean close
  *
- * Where the peer does not support half-close, or says that both directions have ended (`ended`), an
- * end closes both: pending bytes go out, and the socket closes in order.
+ * If the peer does not support half-close, or signals that both directions have ended (`ended`), an
+ * end closes both directions: pending data is flushed and the socket closes gracefully.
  *
- * The socket must allow half-open connections; its `error` event is handled here.
- * Resetting the stream from outside does not reach the socket: call `reset` here as well.
+ * The socket must allow half-open connections. Its `error` event is handled here. Resetting the
+ * stream directly does not affect the socket, so call `reset` on the splice as well.
  */
 export class Splice implements StreamHandler, ClientConnection {
   private readonly stream: SplicedStream
   private readonly socket: Socket
-  /** Bytes written to the socket whose credit was not returned to the peer yet. */
+  /** Bytes written to the socket that have not yet been reported to the stream as consumed. */
   private owedBytes = 0
   private isOver = false
   private readonly halfCloses: boolean
-  /** Why the peer reset the stream, if it said so. */
+  /** The reason that the peer gave for resetting the stream, if any. */
   peerReason: string | undefined
 
-  /** `closed` is called when the socket is gone. */
+  /** `closed` is called once the socket has closed. */
   constructor(
     stream: SplicedStream,
     socket: Socket,
@@ -67,24 +67,26 @@ export class Splice implements StreamHandler, ClientConnection {
     socket.on('drain', () => this.repay())
     socket.on('error', () => this.broke())
     socket.once('close', () => {
-      // After an orderly close, the stream sends its queued bytes by itself.
+      // After a clean close, the stream flushes its queued data on its own.
       if (!socket.readableEnded || !stream.peerEnded) this.broke()
       closed()
     })
   }
 
-  /** For a splice whose client is at the stream's other end. */
+  /** Only meaningful if the client is on the stream side of the splice. */
   get hasClientEnded(): boolean {
     return this.stream.peerEnded
   }
 
-  /** Bytes for the socket count once the operating system has taken them. */
+  /** Bytes written to the socket count only once the kernel has accepted them. */
   get progress(): number {
     const { bytesRead, bytesWritten, writableLength } = this.socket
     return bytesRead + bytesWritten - writableLength
   }
 
-  /** Call it for a socket whose end had come before the splice. */
+  /**
+   * Handles the socket's FIN. Call it manually if the FIN arrived before the splice was created.
+   */
   socketEnded(): void {
     if (this.halfCloses) this.stream.end()
     else this.finish()
@@ -116,7 +118,7 @@ export class Splice implements StreamHandler, ClientConnection {
     else abortSocket(this.socket)
   }
 
-  /** Both directions have ended: queued bytes go out each way, and no more are accepted. */
+  /** Ends both directions: flushes queued data each way and accepts no more. */
   private finish(): void {
     if (this.isOver) return
     this.isOver = true

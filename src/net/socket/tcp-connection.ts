@@ -8,7 +8,7 @@ import { CodedError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { StreamHandler } from '../../yamux/session.ts'
 
-/** Idle time of a connection before TCP keep-alive probes the service. */
+/** The idle time before TCP keep-alive probes are sent to the service. */
 const KEEP_ALIVE_MS = 15_000
 
 /** The service did not accept the connection in time. */
@@ -16,7 +16,7 @@ class ConnectTimeout extends CodedError<'connect-timeout'> {
   override readonly name = 'ConnectTimeout'
 }
 
-/** The outcome of a dial that the dialer does not allow. Clients read the message. */
+/** The dialer's policy forbids the target. The message is sent to the client. */
 export class ForbiddenDial extends CodedError<'forbidden'> {
   override readonly name = 'ForbiddenDial'
 }
@@ -24,30 +24,32 @@ export class ForbiddenDial extends CodedError<'forbidden'> {
 export interface TcpConnectionOptions {
   readonly service: SocketAddress
   readonly dialer: ServiceDialer
-  /** Whether the clients behind the stream support half-close. */
+  /** Whether the clients on the other end of the stream support half-close. */
   readonly halfCloses: boolean
-  /** How long the service may take to accept; 0 is the operating system's own timeout. */
+  /** The connect timeout; 0 leaves it to the operating system. */
   readonly timeoutMs: number
-  /** Bytes that the service gets before the first byte of the client. */
+  /** Bytes to send to the service before the client's data. */
   readonly preface?: Uint8Array | undefined
   /** The service accepted the connection. */
   readonly connected?: (socket: Socket) => void
-  /** The dialer does not allow the service, which is no failure. `closed` follows. */
+  /**
+   * Called if the dialer forbids the target, which does not count as a failure. `closed` follows.
+   */
   readonly forbidden?: () => void
   /**
-   * Called once, when the connection has closed. `failure` says why the service was not reached or
+   * Called once, when the connection has closed. `failure` is set if the service was unreachable or
    * sent nothing.
    */
   readonly closed: (connection: TcpConnection, failure: ServiceFailure | undefined) => void
 }
 
 /**
- * One connection of a tunnel's stream to the service behind it:
+ * Connects a tunnel stream to a TCP service:
  *
  *     dialling ──▶ spliced ──▶ closed
  *        └──────── declined ─────┘
  *
- * Bytes for the service that arrive before it has accepted wait, within the window.
+ * Client data that arrives during the dial is buffered, bounded by the flow-control window.
  */
 export class TcpConnection implements StreamHandler, ClientConnection {
   private readonly stream: SplicedStream
@@ -56,7 +58,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
   private readonly timer: NodeJS.Timeout | undefined
   private readonly early: Uint8Array[] = []
   private hasEnded = false
-  /** The client has ended both directions before the service accepted the connection. */
+  /** Set if the client ended both directions before the service accepted the connection. */
   private whole: YamuxError | undefined
   private isClosed = false
   private socket: Socket | undefined
@@ -108,7 +110,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     else this.splice.reset()
   }
 
-  // Events of the stream while the service is dialled.
+  // Stream events while the dial is in progress.
 
   data(bytes: Uint8Array): void {
     this.early.push(bytes)
@@ -123,7 +125,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
   }
 
   reset(error?: YamuxError): void {
-    // The bytes that the client sent are still delivered to the service.
+    // Keep dialling, so that the data the client already sent is delivered to the service.
     if (error?.code === 'ended' && this.early.length > 0) {
       this.whole = error
       return
@@ -156,7 +158,9 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     else if (this.hasEnded) splice.end()
   }
 
-  /** The service ended the connection while its client waited for the first byte. */
+  /**
+   * Returns a failure if the service closed while the client was still waiting for the first byte.
+   */
   private silentEnd(socket: Socket, error: Error | undefined): ServiceFailure | undefined {
     if (socket.bytesRead > 0 || this.stream.peerEnded || this.stream.isClosed) return undefined
     const { dialer } = this.options
@@ -173,7 +177,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     this.unreachable(timeout(timeoutMs))
   }
 
-  /** No byte of the connection has reached the service: another upstream may take it. */
+  /** Declines the stream. No data has reached the service, so another upstream can be tried. */
   private unreachable(error: Error): void {
     const { service, dialer } = this.options
     const reason = plainReason(describeServiceFailure(error, service, dialer))
@@ -195,7 +199,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
   }
 }
 
-/** The node gave up the request, for example because the response did not begin in time. */
+/** Returns a failure if the node aborted the request, for example on a response timeout. */
 function cutByNode(reason: string | undefined): ServiceFailure | undefined {
   return reason === undefined ? undefined : { cause: 'service_failed', reason }
 }

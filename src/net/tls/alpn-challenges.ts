@@ -10,21 +10,22 @@ import { type ConnectionStep, readFirstBytes } from '../socket/first-bytes.ts'
 import type { CertificatePair } from './server-tls.ts'
 import { MIN_TLS_VERSION } from './tls-versions.ts'
 
-/** How long the ClientHello may take, and the rest of the handshake. */
+/** The timeout for the ClientHello, and again for the rest of the handshake. */
 const STEP_MS = 10_000
 
-/** The challenges of TLS-ALPN-01 (RFC 8737) that an authority is about to check. */
+/** The pending TLS-ALPN-01 challenges (RFC 8737) that a CA is about to validate. */
 export interface AlpnChallenges {
-  /** Without any, no ClientHello is read twice. */
+  /** Whether any challenge is pending. If not, ClientHellos are not inspected. */
   isPending(): boolean
   certificateOf(name: string): CertificatePair | undefined
 }
 
 /**
- * Responds to the handshakes of an authority. They never reach the server of the port: they need no
- * client certificate, carry no request, and give no session that the port would resume.
+ * Answers a CA's TLS-ALPN-01 handshakes. They bypass the port's TLS server, because they need no
+ * client certificate, carry no request, and must not yield a session that the port would resume.
  *
- * `ALPNCallback` cannot do this: on Node 20 the context of `SNICallback` replaces its certificate.
+ * `ALPNCallback` cannot be used for this: on Node 20, the `SNICallback` context overrides its
+ * certificate.
  */
 export function alpnChallengeStep(challenges: AlpnChallenges): ConnectionStep {
   return (socket, next) => {

@@ -5,7 +5,7 @@ import { ClientTls } from './client-tls.ts'
 import { type CertificateFiles, readAuthorities, readCertificate } from './pem-files.ts'
 import { inPlace } from './tls-error.ts'
 
-/** Paths of PEM files and the options of the TLS; '' where there is none. */
+/** TLS client settings. Files are given as paths to PEM, and '' means unset. */
 export interface ClientTlsSettings extends CertificateFiles {
   readonly rootCas: string
   readonly serverName: string
@@ -13,18 +13,18 @@ export interface ClientTlsSettings extends CertificateFiles {
 }
 
 /**
- * The TLS of outbound connections, read from files. Each dial takes `current`, and so uses a
- * renewed certificate from the next connection on; unusable files change nothing.
+ * A TLS client configuration that is reloaded when its files change. Each dial reads `current`, so
+ * a renewed certificate applies from the next connection. Invalid files are ignored.
  */
 export class ClientTlsFiles {
   private readonly settings: ClientTlsSettings
   private readonly logger: Logger
   private readonly place: string
   private tls: ClientTls
-  /** The state of the files when they were last read. */
+  /** The fingerprint of the files when they were last read. */
   private seen: string
 
-  /** `place` names the section of the settings: `connect: tls`. Throws a TlsError. */
+  /** `section` names the settings in error messages, such as `connect: tls`. Throws a TlsError. */
   constructor(settings: ClientTlsSettings, place: string, logger: Logger) {
     this.settings = settings
     this.place = place
@@ -33,17 +33,17 @@ export class ClientTlsFiles {
     this.tls = inPlace(place, () => loadClientTls(settings))
   }
 
-  /** The TLS with the files as they are now. */
+  /** The current configuration, reloaded first if the files have changed. */
   get current(): ClientTls {
     const now = this.look()
     if (now === this.seen) return this.tls
     this.seen = now
     try {
       this.tls = inPlace(this.place, () => loadClientTls(this.settings))
-      this.logger.info('certificates read again', { setting: this.place })
+      this.logger.info('certificates reloaded', { setting: this.place })
     } catch (error) {
       const reason = describeError(error)
-      this.logger.error('certificates not read again; those before stay in use', { reason })
+      this.logger.error('certificates not reloaded; keeping the previous ones', { reason })
     }
     return this.tls
   }
@@ -70,7 +70,10 @@ export function loadClientTls({
   })
 }
 
-/** Changes when the file is written or replaced, links followed; '' when there is no file. */
+/**
+ * Returns a fingerprint that changes when the file is written or replaced (following symlinks), or
+ * '' if it does not exist.
+ */
 function stateOf(path: string): string {
   const stats = path === '' ? undefined : statSync(path, { bigint: true, throwIfNoEntry: false })
   return stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeNs}`

@@ -10,23 +10,20 @@ import { DefaultTrust } from './system-trust.ts'
 import { MIN_TLS_VERSION } from './tls-versions.ts'
 import { TlsError } from './tls-error.ts'
 
-/**
- * The trusted authorities and the client certificate of outbound TLS. Certificates and keys are
- * PEM.
- */
+/** The trusted CAs and client certificate for outbound TLS. Certificates and keys are PEM. */
 export interface ClientTlsOptions {
-  /** Trusted authorities, instead of Node's own list and the system's. */
+  /** The CAs to trust, instead of Node's bundled CAs and the system's. */
   readonly rootCas?: string | Buffer
-  /** The client certificate and its chain, sent to servers that request one; goes with `key`. */
+  /** The client certificate and chain, sent to servers that request one. Requires `key`. */
   readonly cert?: string | Buffer
   readonly key?: string | Buffer
-  /** The name that the server's certificate must have; the dialled host by default. */
+  /** The name to verify the server's certificate against. Defaults to the dialled host. */
   readonly serverName?: string
-  /** Accepts any certificate: a machine in the middle can read and change everything. */
+  /** Accepts any certificate, which allows man-in-the-middle attacks. */
   readonly insecureSkipVerify?: boolean
 }
 
-/** The TLS of outbound connections to one kind of server; read once, used for many dials. */
+/** A TLS client configuration, loaded once and reused for many dials. */
 export class ClientTls {
   readonly hasCertificate: boolean
   private readonly serverName: string | undefined
@@ -43,12 +40,14 @@ export class ClientTls {
     this.serverName = serverName
     this.rejectUnauthorized = !insecureSkipVerify
     this.options = { ca: rootCas, cert, key, minVersion: MIN_TLS_VERSION }
-    // The default list is large, so it is loaded at the first dial: a program may never dial TLS.
+    // The default CA list is large and may never be needed, so it is loaded on the first dial.
     if (rootCas !== undefined) this.context = contextOf(this.options)
     else if (cert !== undefined) contextOf({ cert, key })
   }
 
-  /** For `tls.connect` and `https.request` to `host`, a name or an IP address without brackets. */
+  /**
+   * Returns options for `tls.connect` or `https.request`. `host` is a name or an unbracketed IP.
+   */
   connectOptions(host: string): ConnectionOptions {
     const { rejectUnauthorized } = this
     const secureContext = (this.context ??= this.trustingDefault())
@@ -56,7 +55,7 @@ export class ClientTls {
     return {
       secureContext,
       rejectUnauthorized,
-      // An IP address is no server name (RFC 6066 §3), but certificates may contain it.
+      // An IP address must not be sent as SNI (RFC 6066 §3), but is still verified below.
       servername: isIP(name) === 0 ? name : '',
       checkServerIdentity: (_host, certificate) => checkServerIdentity(name, certificate),
     }
@@ -68,7 +67,7 @@ export class ClientTls {
   }
 }
 
-/** The trusted authorities where none are configured. */
+/** The CAs that are trusted when none are configured. */
 const DEFAULT_TRUST = new DefaultTrust()
 
 function contextOf(options: SecureContextOptions): SecureContext {

@@ -9,7 +9,7 @@ const HANDSHAKE_REFUSED =
   'certificate'
 const NO_TLS = 'it does not speak TLS; a URL that begins with http:// reaches it'
 
-/** Results of Node's check of the server's certificate, by error code. */
+/** Explanations for Node's certificate verification errors, by error code. */
 const BY_CODE: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
@@ -21,11 +21,11 @@ const BY_CODE: Readonly<Record<string, string>> = {
   CERT_REVOKED: 'its certificate was revoked',
 }
 
-/** Failures of the handshake that OpenSSL finds or receives as an alert, by its text. */
+/** Explanations for OpenSSL handshake errors and received alerts, matched by message. */
 const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/wrong version number|packet length too long|http request/, NO_TLS],
   [/alert certificate required/, 'it asks for a client certificate'],
-  // TLS 1.2 has no alert of its own for a missing certificate.
+  // TLS 1.2 has no dedicated alert for a missing client certificate.
   [/alert handshake failure/, HANDSHAKE_REFUSED],
   [/alert (bad|unsupported) certificate|alert unknown ca/, CLIENT_CERTIFICATE_REFUSED],
   [/alert certificate (expired|revoked|unknown)/, CLIENT_CERTIFICATE_REFUSED],
@@ -33,8 +33,9 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
 ]
 
 /**
- * Explains why a TLS connection to a server failed: `its certificate has expired`. Undefined when
- * the cause is not TLS. `hasCertificate`: a client certificate was sent.
+ * Explains why a TLS connection to a server failed, for example `its certificate has expired`.
+ * Returns undefined if the error is unrelated to TLS. `hasCertificate` is whether a client
+ * certificate was sent.
  */
 export function explainTlsFailure(error: Error, hasCertificate: boolean): string | undefined {
   const code = errorCode(error) ?? ''

@@ -3,16 +3,16 @@ import { errorCode, toError } from '../../std/errors.ts'
 import { peerAddress } from '../socket/peer-address.ts'
 import { connectionBelow } from '../socket/socket-below-tls.ts'
 
-/** A TLS handshake that failed on a listening port: a scanner, or a misconfigured client. */
+/** A failed TLS handshake on a listening port, usually from a scanner or a misconfigured client. */
 export interface HandshakeFailure {
   readonly clientIp: string
-  /** In words, for operators: `no client certificate`. */
+  /** A readable reason for operators, such as `no client certificate`. */
   readonly reason: string
-  /** The client sent bytes that are not TLS. */
+  /** Whether the client sent plaintext instead of TLS. */
   readonly isPlain: boolean
 }
 
-/** Failures that OpenSSL finds or receives as an alert, by its text. */
+/** Explanations for OpenSSL handshake errors and received alerts, matched by message. */
 const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/peer did not return a certificate/, 'no client certificate'],
   [/alert (unknown ca|bad certificate|certificate)/, 'the client does not trust the certificate'],
@@ -36,19 +36,19 @@ export function handshakeFailure(
 
 const CLOSED = 'the client closed the connection; it may not trust the certificate'
 
-/** OpenSSL's error codes for plain, unencrypted bytes. */
+/** OpenSSL's error codes for receiving plaintext. */
 const PLAIN_CODES = new Set(['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMBER'])
 
-/** What OpenSSL finds without a certificate, in TLS 1.2 and 1.3. */
+/** The OpenSSL errors when the server has no certificate, in TLS 1.2 and 1.3 respectively. */
 const WITHOUT_CERTIFICATE = /no shared cipher|no suitable signature algorithm/
 
 function reasonOf(error: Error, socket: TLSSocket, hadNoCertificate: boolean): string {
   if (hadNoCertificate && WITHOUT_CERTIFICATE.test(error.message)) {
     return socket.servername
       ? `no certificate for ${socket.servername} yet; see piko status certificates`
-      : 'the client names no host (SNI), and the port has no tls.cert'
+      : 'the client sent no SNI, and the port has no tls.cert'
   }
-  // Set after OpenSSL's handshake by Node's check, as a code: CERT_HAS_EXPIRED.
+  // Node sets this to a code such as CERT_HAS_EXPIRED when it verifies the client certificate.
   const refusal: unknown = socket.authorizationError
   if (typeof refusal === 'string') return `client certificate: ${refusal}`
   if (errorCode(error) === 'ECONNRESET') return CLOSED

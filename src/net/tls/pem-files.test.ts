@@ -60,7 +60,7 @@ test.each([
   ['/nowhere/a.pem', 'cert /nowhere/a.pem does not exist'],
   ['/tmp', 'cert /tmp is a directory'],
   ['/dev/zero', 'cert /dev/zero is larger than 4 MiB'],
-])('readCertificate: %s cannot be read', (cert, said) => {
+])('readCertificate: rejects %s', (cert, said) => {
   expect(() => readCertificate({ ...own, cert })).toThrow(new TlsError('certificate', said))
 })
 
@@ -74,7 +74,7 @@ test.each<readonly [string, (pem: string) => string | Buffer]>([
   ['no line end between files', (pem) => pem.replace('-\n-', '--')],
   ['a comment in Latin-1', (pem) => Buffer.from(`Z\xfcrich\n${pem}`, 'latin1')],
   ['a block in a comment', (pem) => authority.pem.replace(/^(?=.)/gm, '# ') + pem],
-])('readCertificate: %s does no harm', (_name, saved) => {
+])('readCertificate: tolerates %s', (_name, saved) => {
   const files = { cert: written('a.pem', saved(chain)), key: written('a.key', saved(key)) }
   const clean = readCertificate({ ...own, cert: written('clean.pem', chain) })
   expect(readCertificate(files)).toEqual(clean)
@@ -89,7 +89,7 @@ test('readCertificate: one file may hold the key and the chain', () => {
 test.each([
   ['a damaged chain', readFileSync(another.cert, 'utf8') + leaf.slice(0, 300), another.key],
   ['no host name', readFileSync(unnamed.cert, 'utf8'), unnamed.key],
-])('ServerTls: a renewal with %s leaves the certificate in use', (_name, cert, keyPath) => {
+])('ServerTls: reloading with %s keeps the current certificate', (_name, cert, keyPath) => {
   const files = { cert: written('b.pem', leaf), key: written('b.key', key) }
   const tls = new ServerTls({ ...files, clientCas: '', isNamed: true })
   const before = tls.certificate

@@ -4,34 +4,36 @@ import { decodeText, isDer, readBytes } from '../../config/schema/read-text.ts'
 import { type PemBlock, pemBlocks } from '../../std/key-text.ts'
 import { TlsError } from './tls-error.ts'
 
-/** Paths of PEM files with a certificate, the chain after it, and its key. */
+/** Paths to the PEM files with a certificate (followed by its chain) and its private key. */
 export interface CertificateFiles {
   readonly cert: string
   readonly key: string
 }
 
-/** A certificate that fits its key, and of which a TLS context has been built. */
+/** A certificate that matches its key and is known to be usable for TLS. */
 export interface LoadedCertificate {
   readonly cert: Buffer
   readonly key: Buffer
-  /** The beginning and the end of its validity, in milliseconds since the epoch. */
+  /** The validity period (notBefore and notAfter), as Unix time in ms. */
   readonly startsMs: number
   readonly expiresMs: number
-  /** The host names that it is for, in lower case; some are wildcards. */
+  /** The DNS names that the certificate covers, lowercased. May include wildcards. */
   readonly names: ReadonlySet<string>
 }
 
-/** Ten times the bundle of all public authorities, and more. */
+/** More than ten times the size of a bundle of all public CAs. */
 const FILE_MIB_MAX = 4
 
-/** A file, and the setting that names it in messages: `client cas`. */
+/** A PEM file, with the name of its setting for error messages, such as `client cas`. */
 interface PemFile {
   readonly code: TlsError['code']
   readonly name: string
   readonly path: string
 }
 
-/** Throws a TlsError that says what is wrong with which file. */
+/**
+ * Loads and validates a certificate and key. Throws a TlsError that names the file and the problem.
+ */
 export function readCertificate(paths: CertificateFiles): LoadedCertificate {
   const certFile: PemFile = { code: 'certificate', name: 'cert', path: paths.cert }
   const keyFile: PemFile = { code: 'key', name: 'key', path: paths.key }
@@ -49,25 +51,25 @@ export function readCertificate(paths: CertificateFiles): LoadedCertificate {
   return { cert, key, startsMs, expiresMs, names: namesOf(leaf) }
 }
 
-/** Reads a certificate that is chosen by its host names. Throws a TlsError if it has none. */
+/** Loads a certificate that is selected by SNI. Throws a TlsError if it has no DNS names. */
 export function readNamedCertificate(paths: CertificateFiles): LoadedCertificate {
   const certificate = readCertificate(paths)
   if (certificate.names.size > 0) return certificate
-  throw new TlsError('certificate', `cert ${paths.cert} is for no host name`)
+  throw new TlsError('certificate', `cert ${paths.cert} contains no DNS names`)
 }
 
-/** The DNS names among the alternative names: `DNS:example.com, IP Address:10.0.0.1`. */
+/** Extracts the DNS names from a SAN string such as `DNS:example.com, IP Address:10.0.0.1`. */
 function namesOf({ subjectAltName = '' }: X509Certificate): ReadonlySet<string> {
   const names = subjectAltName.toLowerCase().matchAll(/(?:^|, )dns:([^\s,"]+)/g)
   return new Set(Array.from(names, ([, name]) => name as string))
 }
 
-/** Reads a PEM file with one or more authorities. `name` is the setting: `client cas`. */
+/** Reads a PEM bundle of one or more CAs. `name` is the setting, such as `client cas`. */
 export function readAuthorities(path: string, name: string): Buffer {
   return readCertificates({ code: 'authorities', name, path }).pem
 }
 
-/** All certificates of a file: OpenSSL would stop at a damaged one, and say nothing. */
+/** Parses every certificate in a file, because OpenSSL would silently stop at a corrupt one. */
 function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certificate[] } {
   const blocks = readBlocks(file).filter(
     ({ label }) => !/KEY|PARAMETERS|CRL|REQUEST|PKCS/.test(label),
@@ -92,7 +94,7 @@ function readKey(file: PemFile): { pem: Buffer; privateKey: KeyObject } {
     throw refusal(file, `has a passphrase; remove it with openssl pkey -in ${file.path}`)
   }
   const pem = Buffer.from(block.pem ?? '')
-  const failure = 'holds a key that is cut off, damaged or not for TLS'
+  const failure = 'contains a key that is truncated, corrupt or not usable for TLS'
   return { pem, privateKey: attempt(file, failure, () => createPrivateKey(pem)) }
 }
 
@@ -106,7 +108,7 @@ function readBlocks(file: PemFile): PemBlock[] {
     const remedy = `convert it with ${command}, or a .pfx file with openssl pkcs12 -nodes`
     throw refusal(file, `is binary (DER), not PEM; ${remedy}`)
   }
-  // Comments of bundles come in any encoding.
+  // Comments in CA bundles may use any encoding.
   const decoded = decodeText(content.bytes)
   return pemBlocks('text' in decoded ? decoded.text : content.bytes.toString('latin1'))
 }

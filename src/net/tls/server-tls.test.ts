@@ -23,7 +23,7 @@ async function listen(changed = {}, changedScope = {}) {
   return { tls, port: server.address().port }
 }
 
-/** Stops the clock of the keys, so that no test sees a period end by chance. */
+/** Freezes the clock, so that the ticket keys cannot rotate during a test by chance. */
 function setClock(nowMs = Date.now()) {
   vi.setSystemTime(nowMs)
   onTestFinished(() => void vi.useRealTimers())
@@ -38,7 +38,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     return (await visitTls(to.port, { ...options, session })).isResumed
   }
 
-  test('ticketKeys: equal servers share sessions, under every name', async () => {
+  test("session tickets: identically configured servers resume each other's sessions, for every SNI name", async () => {
     setClock()
     const [one, other] = [await listen(), await listen()]
     expect(await resumes(one, other)).toBe(true)
@@ -50,11 +50,11 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     ['secret', {}, { secret: 'other' }],
     ['private key', authority.issue(), {}],
     ['set of authorities', { clientCas: stranger.cert }, {}],
-  ])('ticketKeys: a ticket fails with another %s', async (_, changed, changedScope) => {
+  ])('session tickets: a ticket is rejected by a server with a different %s', async (_, changed, changedScope) => {
     expect(await resumes(await listen(), await listen(changed, changedScope))).toBe(false)
   })
 
-  test('ticketKeys: a ticket admits no client that the port refuses', async () => {
+  test('session tickets: a ticket does not admit a client that the port would reject', async () => {
     const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]
     const refused = { ...anonymous, ...readCertificate(stranger.issue()) }
     for (const { session } of [
@@ -65,7 +65,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     }
   })
 
-  test('ticketKeys: tickets end with their period, and servers share the next keys', async () => {
+  test('session tickets: tickets expire when the keys rotate, and servers agree on the next keys', async () => {
     const startMs = Date.now() - (Date.now() % TICKET_PERIOD_MS)
     setClock(startMs)
     const [one, other] = [await listen(), await listen()]
@@ -77,7 +77,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     expect(await resumes(one, other)).toBe(true)
   })
 
-  test('ticketKeys: a replaced authority ends its sessions, and new ones are shared', async () => {
+  test('session tickets: replacing the client CA invalidates old sessions, and new ones are shared', async () => {
     setClock()
     const clientCas = new TestAuthority().cert
     copyFileSync(authority.cert, clientCas)

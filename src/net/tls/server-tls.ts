@@ -19,11 +19,11 @@ import {
 import { TlsError } from './tls-error.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 
-/** Paths of PEM files; '' where there is none. Without `cert`, other names are refused. */
+/** Paths to PEM files; '' means unset. Without `cert`, handshakes for unknown names fail. */
 export interface ServerTlsFiles extends CertificateFiles {
-  /** Authorities of client certificates. With them, clients without a certificate are refused. */
+  /** CAs for client certificates. If set, clients must present a certificate (mTLS). */
   readonly clientCas: string
-  /** The certificate is chosen by its host names, and so needs some. */
+  /** Whether the certificate is selected by SNI, and must therefore contain DNS names. */
   readonly isNamed?: boolean
 }
 
@@ -34,8 +34,8 @@ export interface CertificatePair {
 }
 
 /**
- * The certificate for the host name that a client asks for; undefined leaves the choice to others.
- * The same certificate is the same object. A handshake waits for it until its own time limit.
+ * Returns the certificate for an SNI name, or undefined to use the fallback. It must return the
+ * same object for the same certificate. A handshake waits for the result until it times out.
  */
 export type CertificateSource = (
   name: string,
@@ -43,27 +43,26 @@ export type CertificateSource = (
 
 const SESSION_ID_CONTEXT = 'piko'
 
-/** A handshake that takes longer is ended. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
 
 /**
- * The TLS of a listening port, read from files that may be renewed while it listens.
+ * The TLS configuration of a listening port, loaded from files that can be reloaded at run time.
  */
 export class ServerTls {
   private readonly files: ServerTlsFiles
   private readonly certificateFor: CertificateSource
   private readonly tickets: TicketScope | undefined
   private readonly servers = new Set<Server>()
-  /** The period of the ticket keys that all servers have. */
+  /** The rotation period of the session ticket keys that are currently installed. */
   private ticketPeriod = 0
   private current: Loaded
   private contexts = new WeakMap<CertificatePair, SecureContext>()
-  /** Handshakes with a name for which there is no certificate. */
+  /** Sockets whose SNI name had no matching certificate. */
   private readonly unserved = new WeakSet<TLSSocket>()
 
   /**
-   * Clients for whose name `certificateFor` has none get the certificate of `files`. Without
-   * `tickets` a server resumes only its own sessions. Throws a TlsError when a file cannot be used.
+   * `certificateFor` selects a certificate by SNI, with the one in `files` as the fallback. Without
+   * `tickets`, a server can resume only its own sessions. Throws a TlsError if a file is unusable.
    */
   constructor(
     files: ServerTlsFiles,
@@ -81,12 +80,14 @@ export class ServerTls {
     return this.current.own
   }
 
-  /** Whether a handshake had to fail because no certificate is there for its name, or for none. */
+  /**
+   * Whether a handshake was bound to fail because SNI was missing or unmatched, with no fallback.
+   */
   hadNoCertificate(socket: TLSSocket): boolean {
     return this.current.own === undefined && (!socket.servername || this.unserved.has(socket))
   }
 
-  /** The options for creating a server, which must then be handed to `keep`. */
+  /** The options for creating a TLS server, which must then be passed to `register`. */
   get serverOptions(): TlsOptions {
     const { unserved } = this
     const contextFor = async (name: string) => this.contextFor(hostNameOf(name))
@@ -105,7 +106,9 @@ export class ServerTls {
     }
   }
 
-  /** Undefined is the context of the port. Every other asks for the same client certificates. */
+  /**
+   * Returns the context for an SNI name, or undefined for the default. All use the same client CAs.
+   */
   private async contextFor(name: string): Promise<SecureContext | undefined> {
     const found = await this.certificateFor(name)
     if (found === undefined || found === this.current.own) return undefined
@@ -115,21 +118,21 @@ export class ServerTls {
     return context
   }
 
-  /** Makes the server use renewed certificates, and the ticket keys of the present period. */
+  /** Keeps a server's certificate and session ticket keys up to date. */
   keep(server: Server): void {
     this.servers.add(server)
     server.once('close', () => this.servers.delete(server))
     this.setTicketKeys()
-    // Not by a timer: the clock may jump, and all nodes have to follow it.
+    // Check per connection instead of on a timer: the clock may jump, and all nodes must follow it.
     server.prependListener('connection', () => {
       if (presentPeriod() !== this.ticketPeriod) this.setTicketKeys()
     })
   }
 
   /**
-   * Reads the files again and returns whether they changed. New connections use the new
-   * certificate; open ones stay. Throws a TlsError when a file cannot be used, or would replace a
-   * valid certificate with one that has expired by `nowMs`; then the present files stay in use.
+   * Reloads the files and returns whether they changed. Only new connections use the new
+   * certificate. Throws a TlsError and keeps the current files if a file is unusable, or if a valid
+   * certificate would be replaced by one that has expired by `nowMs`.
    */
   renew(nowMs: number): boolean {
     const next = load(this.files)
@@ -137,7 +140,7 @@ export class ServerTls {
     const expiresMs = next.own?.expiresMs ?? Number.POSITIVE_INFINITY
     if (expiresMs <= nowMs && (this.current.own?.expiresMs ?? 0) > nowMs) {
       const date = new Date(expiresMs).toISOString()
-      throw new TlsError('certificate', `cert ${this.files.cert} has expired on ${date}`)
+      throw new TlsError('certificate', `cert ${this.files.cert} expired on ${date}`)
     }
     this.current = next
     this.contexts = new WeakMap()
@@ -182,8 +185,7 @@ function contextOf(
     minVersion: MIN_TLS_VERSION,
     ciphers: TLS_CIPHERS,
     honorCipherOrder: true,
-    // The same for all certificates of a port: without it, clients with a certificate of their own
-    // could not resume a session.
+    // Must be the same for all of a port's certificates, or mTLS clients could not resume sessions.
     sessionIdContext: SESSION_ID_CONTEXT,
   }
 }
@@ -194,33 +196,34 @@ function isSame(left: Loaded, right: Loaded): boolean {
   return isSameCa && left.own.cert.equals(right.own.cert) && left.own.key.equals(right.own.key)
 }
 
-/** How long the keys of tickets last. A TLS server of Node knows one at a time. */
+/** The rotation interval of session ticket keys. A Node TLS server holds only one set at a time. */
 export const TICKET_PERIOD_MS = 3_600_000
 
-/** The name of the key, and the keys for HMAC and AES, as `setTicketKeys` takes them. */
+/** The size that `setTicketKeys` expects: key name, HMAC key and AES key. */
 const KEYS_BYTES = 48
 
-/** The values that servers share in order to resume each other's sessions. */
+/** The values that servers must share to resume each other's sessions. */
 interface TicketScope {
   readonly secret: string
-  /** The name of the port: `proxy`. */
+  /** The port's name, such as `proxy`. */
   readonly port: string
 }
 
-/** The contents of the files of a port. */
+/** The contents of a port's TLS files. */
 interface PortFiles {
-  /** '' for a port without a certificate file. */
+  /** The private key, or '' if the port has no certificate file. */
   readonly key: string | Buffer
-  /** The authorities of client certificates. */
+  /** The CAs for client certificates. */
   readonly ca: Buffer | undefined
 }
 
 /**
- * The keys of session tickets (RFC 8446 §4.6.1, RFC 5077) in one period, by HKDF (RFC 5869).
+ * Derives the session ticket keys (RFC 8446 §4.6.1, RFC 5077) for a period with HKDF (RFC 5869).
  *
- * A resumed session shows no certificates (RFC 8446 §2.2), so a ticket must open only where the
- * same clients are accepted: the keys depend on the port and its authorities. They also depend on
- * the private key: the secret alone then neither forges a ticket nor opens a recorded one.
+ * A resumed session presents no certificates (RFC 8446 §2.2), so a ticket must be valid only where
+ * the same clients are accepted. The keys therefore depend on the port and its client CAs. They
+ * also depend on the private key, so the secret alone can neither forge a ticket nor decrypt a
+ * recorded one.
  */
 function ticketKeys({ secret, port }: TicketScope, { key, ca }: PortFiles, period: number): Buffer {
   const material = digestOf(secret) + digestOf(key)

@@ -13,43 +13,46 @@ import {
 } from './pem-files.ts'
 import { TlsError } from './tls-error.ts'
 
-const KEY_HELP = 'PEM file with the key of the certificate, without a passphrase.'
+const KEY_HELP = "PEM file with the certificate's private key, without a passphrase."
 
-/** The TLS of outbound connections. `whom` names their servers in the help: `an https service`. */
+/**
+ * Settings for outbound TLS. `server` describes the peer in help texts, such as `an https service`.
+ */
 export function clientTlsSection(whom: string) {
   const fields = {
     cert: path({
       ifEmpty: 'harmless',
-      help: `PEM file with the client certificate and its chain that is sent to ${whom}.`,
+      help: `PEM file with the client certificate and chain to present to ${whom}.`,
     }),
     key: path({ ifEmpty: 'harmless', help: KEY_HELP }),
     rootCas: path({
       ifEmpty: 'harmless',
       help:
-        `PEM file with the authorities that must have signed the certificate of ${whom}, instead ` +
-        "of Node's own list and the system's.",
+        `PEM file with the CAs to trust for the certificate of ${whom}, instead of Node's ` +
+          "bundled CAs and the system's.",
     }),
     serverName: text({
       ifEmpty: 'harmless',
-      help: `Name that the certificate of ${whom} must have, if it is not the one in the address.`,
+      help: `Name to verify the certificate of ${whom} against, if it differs from the host in ` +
+        'the address.',
     }),
     insecureSkipVerify: flag({
-      help: 'Accept any certificate. A machine in the middle can then read and change everything.',
+      help: 'Accept any certificate. This allows a man-in-the-middle to read and modify all traffic.',
     }),
   }
   return section(fields, {
-    help: `TLS of connections to ${whom}.`,
+    help: `TLS settings for connections to ${whom}.`,
     check: halfCertificate,
     checkFiles: (tls) => [...unusablePair(tls), ...unusableAuthorities(tls.rootCas, 'root_cas')],
   })
 }
 
 /**
- * The settings of a TLS client where nothing is dialled: accepted, so that files of the Go Piko
- * load.
+ * TLS client settings for a port that never dials. They are accepted but ignored, so that Go Piko
+ * configuration files still load.
  */
 export function unusedClientTlsSection(reason: string) {
-  const help = `Accepted and not used: ${reason}.`
+  const help = `Accepted but ignored: ${reason}.`
   const fields = {
     cert: path({ ifEmpty: 'harmless', help }),
     key: path({ ifEmpty: 'harmless', help }),
@@ -71,7 +74,7 @@ const hostCertificate = section(
   },
 )
 
-/** The TLS of a listening port. `client` is the section for connections that the program dials. */
+/** TLS settings for a listening port. `client` is the section for outbound connections. */
 export function serverTlsSection(
   client: ReturnType<typeof clientTlsSection>,
   { reload = false }: { readonly reload?: Reload } = {},
@@ -79,37 +82,38 @@ export function serverTlsSection(
   const fields = {
     cert: path({
       ifEmpty: 'deliberate',
-      help: 'PEM file with the certificate of the port and its chain. Turns TLS on.',
+      help: "PEM file with the port's certificate and chain. Enables TLS.",
     }),
     key: path({ ifEmpty: 'harmless', help: KEY_HELP }),
     certs: items(hostCertificate, {
       ifEmpty: 'harmless',
       help:
-        'Further certificates. A client gets the one for the name that it connects to; an exact ' +
-        'name overrides a wildcard. For all other names it gets cert.',
+        'Additional certificates, selected by SNI. An exact name takes precedence over a ' +
+          'wildcard. cert is used for all other names.',
     }),
     acme: flag({
       ifEmpty: 'deliberate',
       help:
-        'Whether the port gets certificates from the authority in acme, for the names that cert ' +
-        'and certs do not have. Turns TLS on.',
+        'Obtain certificates from the CA configured in acme, for names not covered by cert ' +
+          'or certs. Enables TLS.',
     }),
     clientCas: path({
       ifEmpty: 'deliberate',
       help:
-        'PEM file with the authorities of client certificates. With it, clients without a ' +
-        'certificate that one of them has signed are refused (mTLS).',
+        'PEM file with the CAs for client certificates. If set, clients must present a ' +
+          'certificate signed by one of them (mTLS).',
     }),
     client,
     enabled: flag({
       deprecated: 'cert turns TLS on',
-      help: 'Accepted for files of early versions. Without a certificate it is an error.',
+      help: 'Accepted for compatibility with early versions. Setting it without a certificate is ' +
+        'an error.',
     }),
   }
   return section(fields, {
     ifEmpty: 'deliberate',
     reload,
-    help: 'TLS of the port. Files are read again when they change.',
+    help: 'TLS settings for the port. Files are reloaded when they change.',
     checkFiles: (tls) => [
       ...unusablePair(tls),
       ...unusableAuthorities(tls.clientCas, 'client_cas'),
@@ -120,17 +124,17 @@ export function serverTlsSection(
       const twice = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
-      if (twice !== undefined) yield { at: 'certs', text: `certs has ${twice.cert} twice` }
+      if (twice !== undefined) yield { at: 'certs', text: `certs lists ${twice.cert} twice` }
       if (tls.cert !== '' || tls.key !== '' || tls.acme) return
       if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert' }
       if (tls.certs.length > 0) {
-        yield { at: 'certs', text: 'missing cert, which clients get for all other names' }
+        yield { at: 'certs', text: 'missing cert, which is the fallback for all other names' }
       }
     },
   })
 }
 
-/** Whether a port with these settings speaks TLS. */
+/** Whether these settings enable TLS on the port. */
 export function hasTls({
   cert,
   acme,
@@ -141,15 +145,15 @@ export function hasTls({
   return cert !== '' || acme === true
 }
 
-/** The TLS of the proxy port, which can leave TLS to services. */
+/** TLS settings for the proxy port, which also supports TLS passthrough. */
 export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const { fields, options } = serverTlsSection(client, { reload: 'workers' })
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
-      'Whether TLS connections to endpoints of `piko agent tls` pass through to the service, ' +
-      'which has the certificate: Piko cannot read them and checks no tokens. On a port that ' +
-      'asks for tokens or client certificates, it has to be unauthenticated. The port itself ' +
-      'needs no certificate for it.',
+      'Pass TLS connections for `piko agent tls` endpoints through to the service, which ' +
+        'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
+        'that requires tokens or client certificates, the value must be unauthenticated. The ' +
+        'port needs no certificate of its own for passthrough.',
   })
   return section(
     { ...fields, passthrough },
@@ -165,9 +169,9 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   )
 }
 
-/** Why `passthrough: on` is a mistake on a port that asks for `credentials`. */
+/** The validation error for `passthrough: on` on a port that requires `credentials`. */
 export function unchecked(credentials: string): string {
-  return `passthrough checks no ${credentials}: only unauthenticated may be set`
+  return `passthrough does not check ${credentials}: use the value unauthenticated`
 }
 
 function* halfCertificate({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {

@@ -24,7 +24,7 @@ function file(name: string, text: string): string {
   return path
 }
 
-/** The trusted authorities besides Node's own list. */
+/** Returns the trusted CAs other than Node's bundled ones. */
 function added(env: Record<string, string>, places = NOWHERE): string[] {
   const own = new Set(rootCertificates)
   const all = defaultAuthorities(env, places)
@@ -32,12 +32,12 @@ function added(env: Record<string, string>, places = NOWHERE): string[] {
   return all.slice(own.size)
 }
 
-test('the first bundle of the system that exists is trusted beside Node’s list', () => {
+test("the first existing system bundle is trusted in addition to Node's CAs", () => {
   const bundles = [join(folder, 'none'), file('a.crt', first), file('b.crt', second)]
   expect(added({}, { files: bundles, directories: [] })).toEqual([first])
 })
 
-test('every certificate in the system’s directories is trusted, each listed once', () => {
+test('every certificate in the system directories is trusted, without duplicates', () => {
   file('a.pem', `${first}\n${second.replaceAll('\n', '\r\n')}`)
   file('b.pem', second)
   file('README', 'no certificate')
@@ -50,7 +50,7 @@ test('every certificate in the system’s directories is trusted, each listed on
   expect(added({}, bundle)).toHaveLength(2)
 })
 
-test('SSL_CERT_FILE and SSL_CERT_DIR replace the usual places', () => {
+test('SSL_CERT_FILE and SSL_CERT_DIR override the default locations', () => {
   const places = { files: [file('usual.crt', first)], directories: [] }
   const own = join(folder, 'own')
   mkdirSync(own)
@@ -60,13 +60,13 @@ test('SSL_CERT_FILE and SSL_CERT_DIR replace the usual places', () => {
   expect(added({ SSL_CERT_DIR: `${folder}/none:${own}` }, places)).toEqual([first, second])
 })
 
-test('NODE_EXTRA_CA_CERTS adds to them', () => {
+test('NODE_EXTRA_CA_CERTS adds to the trusted CAs', () => {
   const places = { files: [file('usual.crt', first)], directories: [] }
   const extra = file('extra.crt', second)
   expect(added({ NODE_EXTRA_CA_CERTS: extra }, places)).toEqual([first, second])
 })
 
-test('broken, missing and far too large files are skipped', () => {
+test('corrupt, missing and oversized files are skipped', () => {
   const broken = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'
   const large = file('large.crt', `${first}\n${' '.repeat(1024 * 1024)}`)
   expect(added({ SSL_CERT_FILE: file('broken.crt', `${broken}${first}`) })).toEqual([first])

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import tls from 'node:tls'
 
-/** Where operating systems keep trusted authorities: crypto/x509 root_linux.go, root_bsd.go. */
+/** The locations of system CA bundles, from Go's crypto/x509 (root_linux.go, root_bsd.go). */
 const PLACES: TrustPlaces = {
   files: [
     '/etc/ssl/certs/ca-certificates.crt',
@@ -20,25 +20,25 @@ const PLACES: TrustPlaces = {
 }
 
 export interface TrustPlaces {
-  /** The first one that exists is read. */
+  /** Candidate bundle files. Only the first that exists is read. */
   readonly files: readonly string[]
-  /** All are read. */
+  /** Certificate directories, all of which are read. */
   readonly directories: readonly string[]
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g
-/** A bundle of the public authorities is a quarter of this size. */
+/** About four times the size of a bundle of the public CAs. */
 const FILE_BYTES_MAX = 1024 * 1024
 const ENTRIES_MAX = 2_000
 const CERTIFICATES_MAX = 2_000
 
 /**
- * The authorities of Node's own list and of the system, in PEM. A company's own authorities are in
- * the system's list, which agents of the Go Piko use, too. SSL_CERT_FILE and SSL_CERT_DIR
- * (separated by colons) replace the usual places, as in OpenSSL and Go; NODE_EXTRA_CA_CERTS adds to
- * them. Unreadable files and invalid certificates are skipped.
+ * Returns Node's bundled CAs plus the system's, as PEM. Corporate CAs are installed in the system
+ * store, which Go Piko agents use too. As in OpenSSL and Go, SSL_CERT_FILE and SSL_CERT_DIR
+ * (colon-separated) override the default locations; NODE_EXTRA_CA_CERTS adds to them. Unreadable
+ * files and invalid certificates are skipped.
  */
 export function defaultAuthorities(
   env: Environment = process.env,
@@ -74,7 +74,7 @@ function readFirst(paths: readonly string[]): string {
   return ''
 }
 
-/** '' when there is no such file, or it is too large for a list of certificates. */
+/** Returns '' if the file is missing, or too large to be a CA bundle. */
 function read(path: string): string {
   try {
     const stats = statSync(path)
@@ -96,7 +96,7 @@ function certificatesOf(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? []
 }
 
-/** Identifies a certificate, which may be in several files with different line ends. */
+/** Returns a deduplication key, since a certificate may appear with different line endings. */
 function keyOf(pem: string): string {
   return pem.replace(/\s/g, '')
 }
@@ -110,8 +110,8 @@ function isCertificate(pem: string): boolean {
 }
 
 /**
- * The trusted authorities where none are configured. They are read once, at the first use: some
- * hundred certificates, which all connections share.
+ * The CAs that are trusted when none are configured. These few hundred certificates are loaded on
+ * first use and shared by all connections.
  */
 export class DefaultTrust {
   private authorities: readonly string[] | undefined
@@ -122,7 +122,7 @@ export class DefaultTrust {
     return this.authorities
   }
 
-  /** For connections without a client certificate. */
+  /** Returns the shared context for connections without a client certificate. */
   sharedContext(options: tls.SecureContextOptions): tls.SecureContext {
     this.context ??= tls.createSecureContext({ ...options, ca: [...this.list] })
     return this.context

@@ -10,20 +10,20 @@ import {
 import type { ClientTls } from './client-tls.ts'
 import { explainTlsFailure } from './explain-failure.ts'
 
-/** Opens connections like a SocketDialer, with TLS on them: the handshake is a part of the dial. */
+/** Like SocketDialer, but for TLS. The dial completes once the handshake does. */
 export class TlsDialer {
   private readonly tls: ClientTls
   private readonly alpn: { ALPNProtocols?: string[] }
   private readonly dialer: ServiceDialer
 
-  /** `protocol` is named in the handshake (RFC 7301). */
+  /** `protocol` is offered through ALPN (RFC 7301). */
   constructor(tls: ClientTls, protocol?: string, dialer: ServiceDialer = new SocketDialer()) {
     this.dialer = dialer
     this.tls = tls
     this.alpn = protocol === undefined ? {} : { ALPNProtocols: [protocol] }
   }
 
-  /** Returns a function that cancels the dial: `done` is then not called any more. */
+  /** Returns a function that cancels the dial, after which `done` is not called. */
   dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
     let socket: TLSSocket | undefined
     const cancel = this.dialer.dial(target, options, (outcome) => {
@@ -39,7 +39,7 @@ export class TlsDialer {
     }
   }
 
-  /** Why the service or this program refused TLS; undefined if another cause ended a connection. */
+  /** Explains a TLS failure on either side. Returns undefined if the error is unrelated to TLS. */
   explain(error: Error): string | undefined {
     return explainTlsFailure(error, this.tls.hasCertificate)
   }

@@ -1,14 +1,16 @@
 import { CodedError } from '../../std/errors.ts'
 
-/** Which file of a TLS configuration cannot be used. */
+/** Which file of a TLS configuration is invalid. */
 export type TlsErrorCode = 'certificate' | 'key' | 'authorities'
 
-/** A certificate, key or list of authorities that cannot be used; its message says why. */
+/** A certificate, key or CA bundle is unusable. The message explains why. */
 export class TlsError extends CodedError<TlsErrorCode> {
   override readonly name = 'TlsError'
 }
 
-/** Prefixes a TlsError's message with the section of the settings: `proxy: tls`. */
+/**
+ * Runs `load`, and prefixes any TlsError's message with the settings section, such as `proxy: tls`.
+ */
 export function inPlace<Value>(place: string, load: () => Value): Value {
   try {
     return load()
