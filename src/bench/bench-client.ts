@@ -7,23 +7,26 @@ import type { PooledSocket, PooledSocketHandler } from '../net/pool/pooled-socke
 import type { SocketPool } from '../net/pool/socket-pool.ts'
 import { errorCode } from '../std/errors.ts'
 
-/** The questions and reports of a client. */
+/** Callbacks through which a benchmark client gets work and reports results. */
 export interface BenchClientEvents {
-  /** The endpoint of the next request; undefined when there are no more. */
+  /** Returns the endpoint id for the next request, or undefined if no requests remain. */
   readonly next: () => string | undefined
-  /** A request got status 200 and a body of the right length. */
+  /** Called when a response has status 200 and the expected body length. */
   readonly succeeded: (durationMs: number) => void
-  /** A request failed; `kind` is short and has few values: `status 502`, `ECONNREFUSED`. */
+  /**
+   * Called when a request fails. `kind` is a short, low-cardinality label such as `status 502` or
+   * `ECONNREFUSED`.
+   */
   readonly failed: (kind: string) => void
-  /** `next` returned no endpoint. The last call. */
+  /** Called once `next` returns undefined. No other callback follows. */
   readonly finished: () => void
 }
 
 export interface BenchClientOptions extends BenchClientEvents {
   readonly pool: SocketPool
-  /** The request to an endpoint, head and body as latin1 text. */
+  /** Builds the raw request (head and body) for an endpoint as a latin1 string. */
   readonly requestTo: (endpointId: string) => string
-  /** The expected length of a response's body. */
+  /** Expected response body length in bytes. */
   readonly size: number
   readonly timeoutMs: number
 }
@@ -31,7 +34,8 @@ export interface BenchClientOptions extends BenchClientEvents {
 const HEAD_BYTES_MAX = 64 * 1024
 
 /**
- * Sends requests one after the other, on one connection as long as it lasts:
+ * An HTTP/1.1 benchmark client. Sends requests sequentially, reusing one keep-alive connection for
+ * as long as possible:
  *
  *     next ──▶ send ──▶ response complete ──▶ succeeded or failed (status, length) ──┐
  *      ▲        └─────▶ lost, timeout, not HTTP ──▶ failed, socket destroyed ────────┤
@@ -52,7 +56,6 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     this.timer = setTimeout(() => this.fail('timeout'), options.timeoutMs)
   }
 
-  /** Sends the next request. */
   send(): void {
     const { next, finished, pool, requestTo } = this.options
     const endpointId = next()
@@ -73,7 +76,7 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     this.socket.write(requestTo(endpointId))
   }
 
-  // Events of the socket.
+  // PooledSocketHandler callbacks.
 
   received(chunk: Uint8Array): void {
     const { reader } = this
@@ -93,7 +96,7 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     if (this.reader !== undefined) this.fail(errorCode(error) ?? 'connection lost')
   }
 
-  // Events of the response's reader.
+  // ResponseHandler callbacks.
 
   informational(): void {}
 
@@ -112,7 +115,7 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     if (this.status !== 200) this.options.failed(`status ${this.status}`)
     else if (this.bodyBytes !== this.options.size) this.options.failed('wrong length')
     else this.options.succeeded(performance.now() - this.sentMs)
-    // After this turn: the reader is still in its `push`, and the next request replaces it.
+    // Defer the next request, because it replaces the reader, which is still inside `push`.
     setImmediate(() => this.send())
   }
 

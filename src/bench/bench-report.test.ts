@@ -17,14 +17,14 @@ test('BenchReport: throughput counts successful requests only', () => {
   expect(report).toMatchObject({ requests: 9, failed: 3, throughput: 3 })
 })
 
-test('BenchReport: errors are listed by kind, the most frequent first', () => {
+test('BenchReport: lists errors by kind, most frequent first', () => {
   expect(Object.entries(tally().report(1).errors)).toEqual([
     ['status 502', 2],
     ['ECONNRESET', 1],
   ])
 })
 
-test('formatReport: the text begins with the throughput line, which scripts read', () => {
+test('formatReport: text output starts with the throughput line, which scripts parse', () => {
   const text = formatReport(tally().report(2_000), 'text')
   expect(text).toMatch(/^Throughput: 3\.00 requests\/sec\n/)
   expect(text).toContain('p50 2.00ms')
@@ -44,7 +44,7 @@ test('formatReport: JSON output is one line with the whole report', () => {
   expect(JSON.parse(text)).toEqual(report)
 })
 
-test('progressLine: shows the share, at most 100 %', () => {
+test('progressLine: shows the percentage completed, capped at 100%', () => {
   expect(progressLine(50, 200)).toBe(`[${'█'.repeat(7).padEnd(30)}]  25%  50/200`)
   expect(progressLine(0, 200)).toContain('  0%')
   expect(progressLine(300, 200)).toContain('100%')

@@ -10,11 +10,13 @@ export interface BenchReport {
   readonly throughput: number
   /** Latency of successful requests. */
   readonly latencyMs: Readonly<Record<'p50' | 'p90' | 'p99' | 'p999' | 'max', number>>
-  /** The number of failures of each kind, the most frequent first. */
+  /** Failure counts by kind, most frequent first. */
   readonly errors: Readonly<Record<string, number>>
 }
 
-/** The report as text for people or as one line of JSON. Ends with a line break. */
+/**
+ * Formats the report as human-readable text or as a single line of JSON, with a trailing newline.
+ */
 export function formatReport(report: BenchReport, output: BenchHttpConfig['output']): string {
   return output === 'json' ? `${JSON.stringify(report)}\n` : formatText(report)
 }

@@ -13,22 +13,22 @@ import { decodeLatin1 } from '../net/http/latin1.ts'
 import { describeError } from '../std/errors.ts'
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
-/** A listener that responds to every request of its endpoint with the same bytes. */
+/** A listener that answers every request to its endpoint with the same fixed response. */
 export class BenchUpstream implements ListenerTunnelHandler {
   private readonly tunnel: ListenerTunnel
   private readonly response: Uint8Array
   private readonly logger: Logger
   private connectedOnce: () => void = () => {}
   private refusedOnce: (reason: Error) => void = () => {}
-  /** Why it was last disconnected or refused. */
+  /** The reason for the most recent disconnect or rejection. */
   lastReason: Error | undefined
-  /** Resolves when it is connected for the first time; rejects when the server refuses it. */
+  /** Resolves on the first successful connection. Rejects if the server rejects the listener. */
   readonly ready = new Promise<void>((resolve, reject) => {
     this.connectedOnce = resolve
     this.refusedOnce = reject
   })
 
-  /** `response` is the head and the body. */
+  /** `response` is the raw HTTP response, including head and body. */
   constructor(options: ListenerTunnelOptions, response: Uint8Array, logger: Logger) {
     this.tunnel = new ListenerTunnel(options, this)
     this.response = response
@@ -43,7 +43,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
     this.tunnel.destroy()
   }
 
-  // Events of the tunnel.
+  // ListenerTunnelHandler callbacks.
 
   accepted(stream: Stream): void {
     stream.attach(new BenchRequest(stream, this.response))
@@ -66,7 +66,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
 
 const HEAD_BYTES_MAX = 64 * 1024
 
-/** Reads one request to the end of its body, then sends a fixed response. */
+/** Reads one complete request, then sends a fixed response. */
 class BenchRequest implements StreamHandler {
   private readonly stream: Stream
   private readonly response: Uint8Array
@@ -84,7 +84,7 @@ class BenchRequest implements StreamHandler {
     this.stream.consumed(bytes.length)
   }
 
-  /** The client left before the response. */
+  /** Called if the client closes the stream before the response is sent. */
   end(): void {
     this.stream.reset()
   }

@@ -119,7 +119,7 @@ function benchAt(url: string, ...flags: string[]): HttpBench {
 
 const never = new AbortController().signal
 
-test('HttpBench: sends the configured requests and counts the successful ones', async () => {
+test('HttpBench: sends the configured number of requests and counts the successes', async () => {
   const { piko, bench } = await start('--requests=50', '--clients=5', '--size=300', '--upstreams=4')
   const report = await bench.run(never)
   expect(report).toMatchObject({ requests: 50, failed: 0, errors: {} })
@@ -136,7 +136,7 @@ test('HttpBench: every endpoint has an upstream', async () => {
   expect([...few.piko.conns.keys()].sort()).toEqual(['bench-0', 'bench-1'])
 })
 
-test('HttpBench: failures are counted by kind, and the run continues', async () => {
+test('HttpBench: counts failures by kind and keeps running', async () => {
   const flags = ['--requests=30', '--clients=1', '--size=5', '--endpoints=1', '--upstreams=1']
   const { piko, bench } = await start(...flags)
   piko.respond = (count, response) => {
@@ -155,7 +155,7 @@ test('HttpBench: failures are counted by kind, and the run continues', async () 
   expect(kinds).toHaveLength(3)
 })
 
-test('HttpBench: clients of HTTP/2 share a connection, and failures are counted', async () => {
+test('HttpBench: HTTP/2 clients share a connection, and their failures are counted', async () => {
   const piko = new TinyPiko()
   pikos.push(piko)
   const url = await piko.listenHttp2()
@@ -175,7 +175,7 @@ test('HttpBench: clients of HTTP/2 share a connection, and failures are counted'
   expect(connectionCount).toBe(1)
 })
 
-test('HttpBench: an abort ends the run with a report of the requests until then', async () => {
+test('HttpBench: aborting stops the run and reports the requests completed so far', async () => {
   const abort = new AbortController()
   const { piko, bench } = await start('--requests=1000000', '--clients=2', '--upstreams=1')
   piko.respond = (count) => {
@@ -187,7 +187,7 @@ test('HttpBench: an abort ends the run with a report of the requests until then'
   expect(report.requests).toBeLessThan(30)
 })
 
-test('HttpBench: an unreachable server is named in the cause', async () => {
+test('HttpBench: the error cause identifies an unreachable server', async () => {
   const bench = benchAt('http://127.0.0.1:1', '--connect.timeout=1s')
   await expect(bench.run(never)).rejects.toMatchObject({
     code: 'upstreams',
@@ -195,7 +195,7 @@ test('HttpBench: an unreachable server is named in the cause', async () => {
   })
 })
 
-test('HttpBench: endpoints that requests do not reach in time are an error', async () => {
+test('HttpBench: fails if the endpoints do not become reachable before the timeout', async () => {
   const { piko, bench } = await start('--upstreams=1', '--connect.timeout=1s')
   piko.respond = (_count, response) => {
     response.writeHead(502).end()
@@ -207,7 +207,7 @@ test('HttpBench: endpoints that requests do not reach in time are an error', asy
   })
 })
 
-test.each(['connect', 'server'])('HttpBench: a file may name the servers under `%s`', (name) => {
+test.each(['connect', 'server'])('HttpBench: the config file accepts the server URLs under `%s`', (name) => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-'))
   const path = join(folder, 'bench.yaml')
   writeFileSync(path, `${name}:\n  proxy_url: http://piko.example:80\n  timeout: 7s\n`)

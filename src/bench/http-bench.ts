@@ -16,20 +16,24 @@ import { Http2BenchClient } from './http2-bench-client.ts'
 import type { BenchHttpConfig } from './settings.ts'
 import { Tally } from './tally.ts'
 
-/** `upstreams`: the upstreams cannot connect. `endpoints`: requests do not reach the upstreams. */
+/**
+ * `upstreams`: the upstreams could not connect. `endpoints`: the upstreams connected, but requests
+ * do not reach them.
+ */
 export type BenchErrorCode = 'upstreams' | 'endpoints'
 
 export class BenchError extends CodedError<BenchErrorCode> {
   override readonly name = 'BenchError'
 }
 
-/** Longer than the timeouts of a server, so that the server's own error response arrives. */
+/** Longer than the server's timeouts, so that the client sees the server's error response. */
 const REQUEST_TIMEOUT_MS = 60_000
 const KEEP_ALIVE_MS = 30_000
 const HEAD_BYTES_MAX = 64 * 1024
 
 /**
- * `piko bench http`: runs upstreams and clients in one process, with a running Piko between them.
+ * Implements `piko bench http`. Runs clients and upstreams in one process and sends traffic between
+ * them through a running Piko server.
  *
  *     client ─┐                                     ┌─ upstream
  *     client ─┼─ keep-alive ─▶ proxy-url ┊ upstream-url ─┼─ upstream
@@ -47,7 +51,8 @@ export class HttpBench {
   constructor(config: BenchHttpConfig, logger: Logger) {
     this.config = config
     this.body = 'x'.repeat(config.size)
-    // An endpoint without an upstream would only measure errors.
+    // Use no more endpoints than upstreams, since an endpoint without an upstream only returns
+    // errors.
     const endpointCount = Math.min(config.endpoints, config.upstreams)
     this.endpointIds = Array.from({ length: endpointCount }, (_, index) => `bench-${index}`)
     const runtime = new MuxShared()
@@ -57,15 +62,15 @@ export class HttpBench {
     this.http2 = createHttp2Pool(address)
   }
 
-  /** Requests that have succeeded or failed. */
+  /** Number of completed requests, whether successful or failed. */
   get doneCount(): number {
     return this.tally.count
   }
 
   /**
-   * Connects the upstreams, waits until requests reach every endpoint, and sends all requests.
-   * Rejects with a BenchError when the upstreams cannot be reached. An abort ends the run early,
-   * with a report.
+   * Connects the upstreams, waits until every endpoint is reachable, then sends all requests.
+   * Rejects with a BenchError if the upstreams cannot be reached. Aborting `signal` stops the run
+   * early and still returns a report.
    */
   async run(signal: AbortSignal): Promise<BenchReport> {
     try {
@@ -89,7 +94,7 @@ export class HttpBench {
       const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? late
       throw new BenchError('upstreams', 'the upstreams cannot connect', { cause })
     })
-    // In a cluster, gossip needs a moment to announce every endpoint to every node.
+    // In a cluster, it takes a moment for gossip to propagate every endpoint to every node.
     const reached = this.endpointIds.map(async (endpointId) => {
       return waitUntil(async () => this.probe(endpointId), deadlineMs)
     })
@@ -98,7 +103,10 @@ export class HttpBench {
     })
   }
 
-  /** Sends one request that does not count; resolves to the kind of failure, if any. */
+  /**
+   * Sends one request that is excluded from the results. Returns the failure kind, or undefined on
+   * success.
+   */
   private async probe(endpointId: string): Promise<string | undefined> {
     let result: string | undefined
     const endpointIds = [endpointId]
@@ -186,7 +194,7 @@ function addressOf(proxyUrl: string): ProxyAddress {
   }
 }
 
-/** Opens sockets. The clients themselves keep them. */
+/** Creates a pool that is used only for dialing. Each client keeps its own socket open. */
 function createHttp1Pool(address: ProxyAddress, turn: TurnFlush): SocketPool {
   return new SocketPool({
     address,
@@ -212,7 +220,7 @@ function createHttp2Pool(address: ProxyAddress): Http2Pool {
   })
 }
 
-/** Settles like `promise`, or rejects after `timeoutMs`. */
+/** Settles with the result of `promise`, or rejects after `timeoutMs`. */
 async function within<Value>(promise: Promise<Value>, timeoutMs: number): Promise<Value> {
   const timer = new AbortController()
   const late = delay(timeoutMs, undefined, { signal: timer.signal }).then((): never => {
@@ -228,8 +236,8 @@ async function within<Value>(promise: Promise<Value>, timeoutMs: number): Promis
 const RETRY_MS = 50
 
 /**
- * Repeats `attempt` until it resolves to undefined. At the deadline, rejects with the reason that
- * the last attempt resolved to.
+ * Retries `attempt` until it returns undefined (success). Once the deadline has passed, rejects
+ * with the failure reason from the last attempt.
  */
 async function waitUntil(
   attempt: () => Promise<string | undefined>,

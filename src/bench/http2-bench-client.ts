@@ -7,14 +7,14 @@ import type { BenchClientEvents } from './bench-client.ts'
 export interface Http2BenchClientOptions extends BenchClientEvents {
   readonly pool: Pick<Http2Pool, 'obtain'>
   readonly authority: string
-  /** The body of each request; responses have the same length. */
+  /** The request body. Response bodies are expected to have the same length. */
   readonly body: Buffer
   readonly timeoutMs: number
 }
 
 /**
- * Sends requests one after the other, each on a stream of a connection that clients share. It
- * counts as `BenchClient` does.
+ * An HTTP/2 benchmark client. Sends requests sequentially, each on a new stream of a connection
+ * shared with other clients. Reports results in the same way as `BenchClient`.
  */
 export class Http2BenchClient {
   private readonly options: Http2BenchClientOptions
@@ -23,7 +23,6 @@ export class Http2BenchClient {
     this.options = options
   }
 
-  /** Sends the next request. */
   send(): void {
     const { next, finished, pool } = this.options
     const endpointId = next()

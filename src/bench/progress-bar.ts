@@ -2,7 +2,7 @@ const WIDTH = 30
 const INTERVAL_MS = 100
 const CLEAR_LINE = '\r\u001B[2K'
 
-/** The terminal that shows a progress bar. */
+/** The terminal that the progress bar is drawn on. */
 export interface ProgressTerminal {
   write(text: string): unknown
 }
@@ -22,7 +22,7 @@ export function showProgress(
   }
 }
 
-/** `[███████               ]  23%  23000/100000` */
+/** Formats a progress line such as `[███████               ]  23%  23000/100000`. */
 export function progressLine(done: number, total: number): string {
   const share = total === 0 ? 1 : Math.min(1, done / total)
   const filled = Math.floor(share * WIDTH)

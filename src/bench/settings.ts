@@ -9,55 +9,55 @@ const connectSection = section(
     proxyUrl: url({
       default: 'http://localhost:8000',
       required: true,
-      help: 'Proxy port of a Piko node, or of the load balancer in front of the nodes.',
+      help: "URL of a Piko node's proxy port, or of a load balancer in front of the nodes.",
     }),
     upstreamUrl: url({
       default: 'http://localhost:8001',
       required: true,
       schemes: ['http', 'https', 'ws', 'wss'],
-      help: 'Upstream port of a Piko node, or of the load balancer in front of the nodes.',
+      help: "URL of a Piko node's upstream port, or of a load balancer in front of the nodes.",
     }),
     timeoutMs: duration({
       default: '5s',
       required: true,
-      help: 'How long it may take until requests reach all upstreams.',
+      help: 'How long to wait for all upstreams to connect and become reachable.',
     }),
   },
-  // The Go Piko names this section `server`.
+  // The Go implementation of Piko calls this section `server`.
   { aliases: ['server'], help: 'The servers to benchmark.' },
 )
 
-/** `piko bench http`. */
+/** Settings for `piko bench http`. */
 export const benchHttpConfig = section({
-  requests: integer({ default: 100_000, min: 1, help: 'How many requests to send.' }),
+  requests: integer({ default: 100_000, min: 1, help: 'Total number of requests to send.' }),
   clients: integer({
     default: 100,
     min: 1,
     help:
-      'How many clients send requests, each one after the other. Without `http2` each has a ' +
-      'connection of its own.',
+      'Number of concurrent clients, each sending one request at a time. Unless `http2` is ' +
+        'set, each client has its own connection.',
   }),
   endpoints: integer({
     default: 100,
     min: 1,
-    help: 'How many endpoints receive requests; at most the number of upstreams.',
+    help: 'Number of endpoints to send requests to. Capped at the number of upstreams.',
   }),
   upstreams: integer({
     default: 100,
     min: 1,
-    help: 'How many upstreams to connect, spread evenly over the endpoints.',
+    help: 'Number of upstreams to connect, spread evenly across the endpoints.',
   }),
   size: integer({
     default: 1_024,
     min: 0,
     unit: 'bytes',
-    help: 'Length of the body of each request and of each response.',
+    help: 'Size of each request body and response body.',
   }),
   http2: flag({
     default: false,
-    help: 'Whether the clients speak HTTP/2. They then share connections.',
+    help: 'Whether clients use HTTP/2, in which case they share connections.',
   }),
-  output: choice(['text', 'json'], { default: 'text', help: 'Format of the result.' }),
+  output: choice(['text', 'json'], { default: 'text', help: 'Output format of the report.' }),
   connect: connectSection,
   log: logSection,
 })

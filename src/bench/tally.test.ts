@@ -5,7 +5,7 @@ import { LatencyHistogram } from './tally.ts'
 const durations = fc.array(fc.double({ min: 0.001, max: 60_000, noNaN: true }), { minLength: 1 })
 const share = fc.double({ min: 0, max: 1, noNaN: true })
 
-test('LatencyHistogram: a quantile is at most 1 % above the exact one', () => {
+test('LatencyHistogram: a quantile exceeds the exact value by at most 1%', () => {
   fc.assert(
     fc.property(durations, share, (values, wanted) => {
       const histogram = new LatencyHistogram()
@@ -19,13 +19,13 @@ test('LatencyHistogram: a quantile is at most 1 % above the exact one', () => {
   )
 })
 
-test('LatencyHistogram: quantile 1 is exactly the longest duration', () => {
+test('LatencyHistogram: quantile 1 equals the maximum latency', () => {
   const histogram = new LatencyHistogram()
   for (const value of [3, 1, 7.123, 2]) histogram.add(value)
   expect(histogram.quantileMs(1)).toBe(7.123)
   expect(histogram.count).toBe(4)
 })
 
-test('LatencyHistogram: every quantile is 0 without durations', () => {
+test('LatencyHistogram: all quantiles are 0 when there are no samples', () => {
   expect(new LatencyHistogram().quantileMs(0.99)).toBe(0)
 })

@@ -1,6 +1,6 @@
 import type { BenchReport } from './bench-report.ts'
 
-/** Counts the outcomes of requests. */
+/** Collects the latencies and failure counts of a benchmark run. */
 export class Tally {
   private readonly latencies = new LatencyHistogram()
   private readonly errors = new Map<string, number>()
@@ -38,13 +38,13 @@ export class Tally {
   }
 }
 
-/** The growth of the bucket bounds, and therefore the largest relative error of a quantile. */
+/** Ratio between consecutive bucket bounds. This also bounds the relative error of a quantile. */
 const GROWTH = 1.01
 const LOG_GROWTH = Math.log(GROWTH)
 
 /**
- * Durations counted in buckets whose bounds grow by a hundredth each, so that memory depends on the
- * longest duration and not on their number:
+ * A latency histogram with exponential buckets, each 1% wider than the last. Memory use depends on
+ * the largest latency, not on the number of samples:
  *
  *     1 µs   1.01   1.02 …        1 ms   1.01 …            60 s
  *     ├──────┼──────┼──────  …  ──┼──────┼──────  …  ───────┤    1,800 buckets
@@ -67,7 +67,7 @@ export class LatencyHistogram {
     this.maxMs = Math.max(this.maxMs, durationMs)
   }
 
-  /** The duration that `share` (0 to 1) of the durations do not exceed; 0 without durations. */
+  /** Returns the latency at the given quantile (0 to 1), or 0 if there are no samples. */
   quantileMs(share: number): number {
     let left = Math.ceil(share * this.total)
     for (const [bucket, count] of this.counts.entries()) {

@@ -20,7 +20,7 @@ import type { ServerConfig } from './settings.ts'
 import { stayingPeers } from './tunnels/rebalancer.ts'
 import type { WorkerPool } from './workers/worker-pool.ts'
 
-/** The addresses that a node listens on, with the real ports where 0 was configured. */
+/** The addresses a node is listening on. A configured port of 0 is replaced by the bound port. */
 export interface ServerAddresses {
   readonly proxy: HostPort
   readonly upstream: HostPort
@@ -30,17 +30,18 @@ export interface ServerAddresses {
 }
 
 export interface ServerOptions {
-  /** Tells operators where each setting comes from. */
+  /** The source of each setting (flag, file and so on), for display to operators. */
   readonly valueSources?: ValueSources
-  /** The processes that serve in place of this one. */
+  /** Worker processes that serve traffic instead of this process. */
   readonly pool?: WorkerPool | undefined
 }
 
 /**
- * A Piko node: its ports and the parts behind them (node/primary-parts.ts).
+ * A Piko node. Starts, reloads and shuts down the ports and components built in
+ * node/primary-parts.ts.
  *
- *     proxy ──▶ router ──▶ registry ◀── upstream        a listener of this node
- *                  └─────▶ relays ──▶ another node       the table says which, gossip feeds it
+ *     proxy ──▶ router ──▶ registry ◀── upstream     to a listener connected to this node
+ *                  └─────▶ relays ──▶ another node   chosen from the gossip-fed cluster table
  */
 export class Server implements Reloadable<ServerConfig> {
   private config: ServerConfig
@@ -65,8 +66,8 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /**
-   * Resolves when the node has to stop: it left the cluster because an older one has its id, or its
-   * workers die again and again.
+   * Resolves on a fatal error: either the node left the cluster because an older node has the same
+   * id, or its workers are crash-looping.
    */
   get failed(): Promise<Error> {
     const { displaced } = this.parts.membership
@@ -78,22 +79,23 @@ export class Server implements Reloadable<ServerConfig> {
     const { config, parts } = this
     await parts.records.load()
     await parts.features.load()
-    // After the records: stored rules and tenants protect ports too.
+    // Must run after the records are loaded, because stored rules and tenants also protect ports.
     parts.exposure.report(this.logger)
-    // Keys before any port that asks for them.
+    // Load the authentication keys before opening any port that needs them.
     await parts.authentication.start()
     await parts.tracing?.start()
-    // Admin first: operators can see the node start, and that it is not ready yet.
+    // Open the admin port first, so that operators can see the node is starting but not yet ready.
     const admin = await parts.admin.listen(config.admin.bindAddr)
     await parts.traffic.start?.()
-    // Before the gossip port opens: membership has to run when the first node calls.
+    // Resolve addresses before opening the gossip port, because membership must be running by the
+    // time the first peer connects.
     const own = await this.findAddresses()
-    // The cluster before listeners and clients: a node that cannot join should not take any.
+    // Join the cluster first: a node that cannot join should not accept listeners or clients.
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
     const advertised = own.gossip(gossip, config.cluster.gossip.advertiseAddr)
     parts.membership.start({ bound: gossip, advertised })
     parts.records.start()
-    // Endpoints, tenants, blocks and revocations of the others, before anything depends on them.
+    // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
     await parts.membership.join()
     await parts.records.settle()
     await parts.features.restore()
@@ -101,13 +103,13 @@ export class Server implements Reloadable<ServerConfig> {
     if (parts.membership.isUnsynced) {
       parts.events.emit({ type: 'node.uninformed', subject: this.nodeId })
     }
-    // Listeners before clients, so that a request finds upstreams when it can be sent.
+    // Open the upstream port before the proxy port, so that the first requests can find upstreams.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)
     const { redirectAddr } = config.proxy
     const redirect = redirectAddr && (await parts.redirect?.listen(redirectAddr))
     this.advertisePorts(own, { proxy, admin })
-    // Ready last: everything that a request needs is there.
+    // Report ready last, once everything needed to serve a request is in place.
     parts.admin.ready()
     parts.rebalancer.start()
     const addresses = { proxy, upstream, admin, gossip, ...(redirect && { redirect }) }
@@ -121,39 +123,43 @@ export class Server implements Reloadable<ServerConfig> {
     return addresses
   }
 
-  /** The ports for a terminal, and which hosts may use them; after `start`. */
+  /** Returns a terminal summary of the ports and who can access them. Call only after `start`. */
   async summary(): Promise<string> {
     const { nodeId, addresses, parts } = this
     assert(addresses !== undefined, 'the node has started')
     return nodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
   }
 
-  /** Whether worker processes serve, which are replaced for settings that act at their start. */
+  /** Whether traffic is served by workers, which can be replaced to apply startup-only settings. */
   get hasWorkers(): boolean {
     return this.pool !== undefined
   }
 
-  /** Takes over the settings that may change while the node runs: those marked `reload`. */
+  /** Applies the settings that can change at runtime (those marked `reload`). */
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
     const { configuration, traffic } = this.parts
     const inForce = configuration.after(config)
-    // The file has passed this check, but perhaps by a secret that takes effect at the next start.
+    // The file already passed this check, but it may have relied on a secret that only takes effect
+    // after a restart.
     const [mistake] = clusterMistakes(inForce)
     if (mistake !== undefined) throw new Error(`${mistake.text}; then restart the node`)
-    // First, because workers may refuse it.
+    // Reload traffic first, because the workers may reject the new configuration.
     await traffic.reload(inForce)
     this.config = inForce
     configuration.reload(config, valueSources)
   }
 
-  /** Reports what became of a changed configuration file. */
+  /** Records the outcome of a configuration reload and emits the matching event. */
   reloaded(outcome: ReloadOutcome): void {
     this.parts.reloadFailure = 'reason' in outcome ? outcome.reason : undefined
     const type = 'reason' in outcome ? 'config.rejected' : 'config.reloaded'
     this.parts.events.emit({ type, subject: this.nodeId, data: outcome })
   }
 
-  /** Leaves in order, within the grace period; what is not done by then is cut and counted. */
+  /**
+   * Shuts down gracefully. Anything still in flight when the grace period expires is counted in the
+   * log and aborted.
+   */
   async shutdown(): Promise<void> {
     const { parts } = this
     const { traffic, membership, features, gossipPort, admin } = parts
@@ -165,22 +171,22 @@ export class Server implements Reloadable<ServerConfig> {
     const cut = setTimeout(() => this.cut(), gracePeriodMs)
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
     const featuresLeft = features.leave()
-    // First of all, so that load balancers look elsewhere, and clients connect anew.
+    // Fail readiness first, so that load balancers stop routing here and clients reconnect.
     admin.draining()
     parts.rebalancer.stop()
     traffic.leave()
     membership.tellLeaving()
-    // Agents of this project begin at once: a container is given ten seconds before it is killed.
+    // Move the agents that support it right away: a container is killed after only ten seconds.
     if (hasOthers) traffic.moveListeners(departure())
-    // Load balancers take a while to notice. Until then everything is served as before.
+    // Keep serving normally until load balancers have noticed that the node is not ready.
     await this.serveOn(hasOthers)
-    // Listeners move while clients get their responses. On the only node clients come first: their
-    // requests need the listeners.
+    // Drain tunnels while in-flight requests finish. If this is the only node, finish the requests
+    // first, because they need the tunnels.
     const clientsGone = traffic.finishRequests()
     if (!hasOthers) await clientsGone
     await traffic.sendListenersAway(departure())
     await clientsGone
-    // The node stops counting for a majority while the other nodes can still call it.
+    // Stop counting toward the quorum while peers can still reach this node by RPC.
     await featuresLeft
     await traffic.close()
     await parts.redirect?.close()
@@ -193,7 +199,7 @@ export class Server implements Reloadable<ServerConfig> {
     await traffic.end()
     await gossipPort.close()
     features.close()
-    // Admin last: the node can be watched until it is gone.
+    // Close the admin port last, so that the node can be monitored until it exits.
     await admin.close()
     parts.authentication.close()
     this.logger.info('node stopped', { 'node-id': this.nodeId })
@@ -209,7 +215,7 @@ export class Server implements Reloadable<ServerConfig> {
     })
   }
 
-  /** Tells the other nodes where to reach the proxy and admin ports. */
+  /** Advertises the proxy and admin addresses to the other nodes. */
   private advertisePorts(
     own: AdvertisedAddresses,
     { proxy, admin }: Pick<ServerAddresses, 'proxy' | 'admin'>,
@@ -218,13 +224,14 @@ export class Server implements Reloadable<ServerConfig> {
     const { membership } = this.parts
     const proxyAddress = own.of(proxy, config.proxy.advertiseAddr)
     const adminAddress = own.of(admin, config.admin.advertiseAddr)
-    // Before the address: a node that knows the address must not connect in the clear.
+    // Advertise TLS before the address, so that no peer learns the address and connects in
+    // plaintext.
     if (hasTls(config.admin.tls)) membership.advertise(ADMIN_TLS_KEY, 'true')
     membership.advertise(PROXY_ADDRESS_KEY, formatHostPort(proxyAddress))
     membership.advertise(ADMIN_ADDRESS_KEY, formatHostPort(adminAddress))
   }
 
-  /** Resolves when load balancers have had time to notice that the node leaves. */
+  /** Waits until load balancers have had time to notice that the node is shutting down. */
   private async serveOn(hasOthers: boolean): Promise<void> {
     const { shutdown, gracePeriodMs } = this.config
     const delayMs = hasOthers ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
@@ -233,7 +240,7 @@ export class Server implements Reloadable<ServerConfig> {
     await waitForBalancers(delayMs, () => this.parts.limits.lastUsedMs)
   }
 
-  /** The grace period is over. */
+  /** Aborts all in-flight traffic when the grace period expires. */
   private cut(): void {
     const { traffic } = this.parts
     this.logger.warn('grace period is over; cutting what is still in flight', { ...traffic.load })

@@ -9,12 +9,12 @@ import { serverConfig } from './settings.ts'
 const trusting = (proxies: string) =>
   loadConfig(serverConfig, { argv: ['--proxy.trusted-proxies', proxies] }).proxy.trustedProxies
 
-test('proxy.trusted_proxies: addresses and networks', () => {
+test('proxy.trusted_proxies: accepts IP addresses and CIDR ranges', () => {
   expect(trusting('10.0.0.0/8,::1')).toEqual(['10.0.0.0/8', '::1'])
 })
 
 test.each(['10.0.0.0/33', 'lb.example', '10.0.0.0/8,x'])(
-  'proxy.trusted_proxies: not "%s"',
+  'proxy.trusted_proxies: rejects "%s"',
   (text) => {
     expect(() => trusting(text)).toThrow('not an address or a network')
   },
@@ -23,7 +23,7 @@ test.each(['10.0.0.0/33', 'lb.example', '10.0.0.0/8,x'])(
 test.each([
   ['tokens', ['--proxy.auth.hmac-secret-key', 'x'.repeat(32)]],
   ['client certificates', ['cert', 'key', 'client-cas'].map((name) => `--proxy.tls.${name}=/a`)],
-])('proxy.tls.passthrough: on a port that asks for %s it is unauthenticated', (asked, flags) => {
+])('proxy.tls.passthrough: must be set to unauthenticated on a port that requires %s', (asked, flags) => {
   const read = (value: string) =>
     loadConfig(serverConfig, { argv: [...flags, `--proxy.tls.passthrough=${value}`] })
   expect(() => read('on')).toThrow(`passthrough checks no ${asked}: only unauthenticated may be`)
@@ -40,7 +40,7 @@ const hostsOf = (rules: string, upstream = '') => {
   return { hosts: loadConfig(serverConfig, { file, onWarning }).proxy.hosts, warnings }
 }
 
-test('proxy.hosts: a host with two rules is a warning', () => {
+test('proxy.hosts: warns about two rules for the same host', () => {
   const { hosts, warnings } = hostsOf(
     '{ host: App.example.com, endpoint: a }, { host: app.example.com., endpoint: b }',
   )
@@ -57,6 +57,6 @@ test.each([
   ['{ host: a.example }', 'missing endpoint'],
   ['{ endpoint: a }', 'missing host'],
   ['{ host: a.example, endpoint: a, tenant: acme }', 'tenant acme of a.example is not in'],
-])('proxy.hosts: %s is refused', (rule, reason) => {
+])('proxy.hosts: rejects %s', (rule, reason) => {
   expect(() => hostsOf(rule)).toThrow(reason)
 })

@@ -38,13 +38,14 @@ const shutdownSection = section(
       default: '10s',
       reload: true,
       help:
-        'How long a node that was told to stop goes on serving while it says that it is not ' +
-        'ready, so that load balancers send nothing more when it closes its ports. At most half ' +
-        'of the grace period. A node that knows no other live node does not wait, nor does one ' +
-        'that nothing was connected to for as long: no load balancer checks it.',
+        'How long a node keeps serving after a shutdown signal while reporting not ready, so ' +
+          'that load balancers stop sending traffic before its ports close. Capped at half the ' +
+          'grace period. The delay is skipped if the node knows no other live node, or if it ' +
+          'has had no connections for this long, which means that no load balancer is ' +
+          'health-checking it.',
     }),
   },
-  { help: 'How a node leaves.' },
+  { help: 'Graceful shutdown settings.' },
 )
 
 /** All settings of `piko server`. */
@@ -65,8 +66,9 @@ export const serverConfig = section(
     workers: workerCountField({
       default: 1,
       help:
-        'Processes that serve clients and agents. One uses one core, which the node itself does ' +
-        'with 1. auto: one for each core, within the CPU and memory limits of the container.',
+        'Number of worker processes that serve clients and agents. Each uses one CPU core. ' +
+          'With 1, the main process serves traffic itself. auto starts one per core, within ' +
+          "the container's CPU and memory limits.",
     }),
     ...stateFields,
     shutdown: shutdownSection,
@@ -76,8 +78,8 @@ export const serverConfig = section(
       required: true,
       reload: true,
       help:
-        'How long a node that was told to stop may take, its shutdown.delay included, until ' +
-        'requests in flight are cut.',
+        'Maximum time for a graceful shutdown, including shutdown.delay. Requests still in ' +
+          'flight after that are aborted.',
     }),
   },
   {

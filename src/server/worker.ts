@@ -25,19 +25,19 @@ import type {
   WorkerOrders,
 } from './workers/worker-messages.ts'
 
-/** How often the primary process learns what is in hand here, and changes of what tenants use. */
+/** How often the worker reports its load, and changes in tenant usage, to the primary process. */
 const LOAD_MS = 1_000
 const TENANTS_MS = 100
 
-/** How long a worker that is replaced serves its clients before it closes idle connections. */
+/** How long a worker being replaced keeps serving clients before it closes idle connections. */
 const CLIENTS_MOVE_MS = 2_000
 
 /**
- * A worker process of a node: it serves the connections that the primary process accepts, as that
- * process tells it (workers/worker-pool.ts).
+ * A worker process of a node. Serves the connections that the primary process accepts and hands
+ * over, and is controlled by the primary over IPC (see workers/worker-pool.ts).
  */
 export class Worker {
-  /** Resolves when the worker has to end. */
+  /** Resolves when the worker should exit. */
   readonly ended: Promise<void>
   private readonly primary: WorkerChannel<PrimaryMethods, WorkerMethods>
   private readonly reports: ConnectionReports
@@ -53,18 +53,18 @@ export class Worker {
     this.reports = new ConnectionReports((ids) => this.primary.tell('ended', ids))
   }
 
-  /** The primary process is gone, and has not removed the folder of the sockets. */
+  /** Removes the socket directory after the primary process has exited without cleaning it up. */
   abandoned(): void {
     if (this.folder !== '') rmSync(this.folder, { recursive: true, force: true })
   }
 
-  /** Resolves when the log is written. */
+  /** Flushes and closes the log. */
   async close(): Promise<void> {
     await this.begun?.log.close()
   }
 
   private get parts(): WorkerParts {
-    assert(this.begun !== undefined, 'the worker has begun')
+    assert(this.begun !== undefined, 'the worker has started')
     return this.begun.parts
   }
 
@@ -86,7 +86,7 @@ export class Worker {
       metrics: async () => this.parts.metrics.values(),
       leave: () => {
         this.parts.traffic.leave()
-        // The log says from now on what is still in flight.
+        // Report the load now, since the primary logs what is still in flight during the drain.
         this.tellLoad()
       },
       stay: () => this.parts.traffic.stay(),
@@ -145,7 +145,7 @@ export class Worker {
 
   private take({ id, port, tcpPort }: HandedConnection, socket: Socket | undefined): void {
     this.primary.tell('taken', id)
-    // The client has gone while its connection was on its way.
+    // The client disconnected during the handoff.
     if (socket === undefined) return this.reports.ended(id)
     socket.once('close', () => this.reports.ended(id))
     socket.once(MOVED, () => this.primary.tell('moved', id))
@@ -169,7 +169,7 @@ export class Worker {
     this.begun?.log.configure(config.log)
   }
 
-  /** The steps in which a node leaves (Server.shutdown), towards the other workers. */
+  /** Drains this worker to its siblings, using the same steps as Server.shutdown. */
   private async retire(withinMs: number): Promise<void> {
     const { traffic } = this.parts
     const deadlineMs = performance.now() + withinMs
@@ -181,7 +181,7 @@ export class Worker {
     const cut = setTimeout(() => traffic.cut(), withinMs)
     traffic.leave()
     traffic.moveListeners(departure())
-    // Clients that send one request after the other connect anew, each after a response.
+    // Give busy keep-alive clients time to reconnect, which each does after its next response.
     await wait(Math.min(CLIENTS_MOVE_MS, withinMs / 2))
     const clientsGone = traffic.finishRequests()
     await traffic.sendListenersAway(departure())

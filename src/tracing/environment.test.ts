@@ -11,12 +11,12 @@ const config = (endpoint: string, headers = '') => ({
   sampleRate: undefined,
 })
 
-test('tracing is off without a collector', () => {
+test('tracing is disabled if no collector is configured', () => {
   expect(collectorOf(config(''), {})).toBeUndefined()
 })
 
 test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:4318/v1/traces'])(
-  'tracing: the collector may be named as %s',
+  'tracing: accepts the collector endpoint %s',
   (endpoint) => {
     const collector = collectorOf(config(endpoint, 'a=1, b=x%20y=z'), {})
     expect(collector).toMatchObject({
@@ -26,7 +26,7 @@ test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:
   },
 )
 
-test('tracing: the environment turns it on and off by the standard names', () => {
+test('tracing: the standard OTEL_* variables enable and disable tracing', () => {
   const OTEL_EXPORTER_OTLP_ENDPOINT = 'http://collector:4318'
   const none = config('')
   expect(collectorOf(none, { OTEL_EXPORTER_OTLP_ENDPOINT })?.url).toBe(
@@ -45,11 +45,11 @@ test.each([
   [undefined, { OTEL_TRACES_SAMPLER: 'always_off' }, 0],
   [undefined, { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.2' }, 0.2],
   [undefined, { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '7' }, 0.01],
-])('tracing: the setting %s with %o gives the rate %d', (sampleRate, env, rate) => {
+])('tracing: sample_rate %s with environment %o resolves to %d', (sampleRate, env, rate) => {
   expect(sampleRateOf({ sampleRate }, env)).toBe(rate)
 })
 
-test('tracing: a batch is never larger than the queue', () => {
+test('tracing: the batch size is capped at the queue size', () => {
   expect(queueLimitsOf({ OTEL_BSP_MAX_QUEUE_SIZE: '100' })).toMatchObject({
     spansMax: 100,
     batchMax: 100,
@@ -58,13 +58,13 @@ test('tracing: a batch is never larger than the queue', () => {
 })
 
 test.each(['a', '=1', 'a b=1', 'a=%', 'a=%0A', 'a=b\nc=d'])(
-  'tracing: the headers %j are refused',
+  'tracing: rejects the headers %j',
   (headers) => {
     expect(parseHeaders(headers)).toBeUndefined()
   },
 )
 
-test('tracing: settings go before the variables for traces, and those before the others', () => {
+test('tracing: settings override trace-specific variables, which override generic variables', () => {
   const env = {
     OTEL_EXPORTER_OTLP_ENDPOINT: 'http://all',
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://traces/in',
@@ -103,12 +103,12 @@ test.each([
   ['OTEL_SDK_DISABLED', '1', 'false'],
   ['OTEL_BSP_SCHEDULE_DELAY', '9999999999', '100'],
   ['OTEL_CONFIG_FILE', 'otel.yaml', ''],
-])('tracing: %s=%s gets a warning, and %j none', (name, bad, good) => {
+])('tracing: warns about %s=%s but not about %j', (name, bad, good) => {
   expect(warned('http://a', { [name]: bad })).toEqual([name])
   expect(warned('http://a', { [name]: good })).toEqual([])
 })
 
-test('tracing: variables get no warning when they are not meant for its spans', () => {
+test('tracing: does not warn about variables for other signals, or if no endpoint is set', () => {
   expect(warned('', { OTEL_TRACES_EXPORTER: 'zipkin' })).toEqual([])
   expect(warned('http://a', { OTEL_METRICS_EXPORTER: 'prometheus' })).toEqual([])
   expect(warned('', { OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' })).toHaveLength(1)

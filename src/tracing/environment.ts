@@ -2,28 +2,31 @@ import { DEFAULT_SAMPLE_RATE, parseHeaders, type TracingConfig } from './setting
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** Where spans go, and how. */
+/** Connection settings for the OTLP collector. */
 export interface Collector {
   readonly url: string
-  /** With names in lower case. */
+  /** Header names are lowercase. */
   readonly headers: Readonly<Record<string, string>>
   readonly isCompressed: boolean
-  /** Paths of PEM files; '' where there is none. */
+  /** Paths to PEM files. Empty if not set. */
   readonly tls: { readonly rootCas: string; readonly cert: string; readonly key: string }
 }
 
-/** The limits of the queue of spans, by OpenTelemetry's names. */
+/** Span queue limits, corresponding to OpenTelemetry's batch span processor settings. */
 export interface QueueLimits {
   readonly spansMax: number
   readonly batchMax: number
   readonly delayMs: number
-  /** For one batch, with its retries. */
+  /** Timeout for exporting one batch, including retries. */
   readonly timeoutMs: number
 }
 
 const TRACES_PATH = '/v1/traces'
 
-/** The collector of the settings, else of the environment; undefined: tracing is off. */
+/**
+ * Resolves the collector from the settings, falling back to the environment. Returns undefined if
+ * tracing is disabled.
+ */
 export function collectorOf(
   { endpoint, headers }: TracingConfig,
   env: Environment = process.env,
@@ -47,7 +50,7 @@ export function collectorOf(
   }
 }
 
-/** Whether the environment turns tracing off on purpose. */
+/** Returns whether the environment explicitly disables tracing. */
 export function isTurnedOff(
   { endpoint }: Pick<TracingConfig, 'endpoint'>,
   env: Environment,
@@ -56,12 +59,15 @@ export function isTurnedOff(
   return endpoint === '' && wordOf(env['OTEL_TRACES_EXPORTER']) === 'none'
 }
 
-/** The variable for traces goes before that for all signals. An empty one counts as unset. */
+/**
+ * Reads an exporter variable. The trace-specific variable takes precedence over the generic one,
+ * and an empty value counts as unset.
+ */
 export function exporterValue(env: Environment, name: string): string {
   return env[`OTEL_EXPORTER_OTLP_TRACES_${name}`] || env[`OTEL_EXPORTER_OTLP_${name}`] || ''
 }
 
-/** The standard's words are read without regard to case. */
+/** Normalizes an enum value, which the OpenTelemetry specification treats as case-insensitive. */
 export function wordOf(value: string | undefined): string {
   return (value ?? '').trim().toLowerCase()
 }
@@ -70,25 +76,25 @@ export function isHttpUrl(text: string): boolean {
   return /^https?:\/\//i.test(text.trim()) && URL.canParse(text)
 }
 
-/** A whole number above 0 that a timer can hold; undefined for other values. */
+/** Parses a positive integer small enough to use as a timer delay. Returns undefined otherwise. */
 export function countOf(value: string | undefined): number | undefined {
   const count = Number(value)
   return Number.isInteger(count) && count > 0 && count < 2 ** 31 ? count : undefined
 }
 
-/** The URL for traces is used as it is; that for all signals gets the path. */
+/** The trace-specific endpoint is used as is. The generic endpoint gets `/v1/traces` appended. */
 function inheritedUrl(env: Environment): string {
   const base = env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
   return env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] || base.replace(/\/$/, '') + TRACES_PATH
 }
 
-/** Collectors are named with and without the path of the protocol. */
+/** Appends the OTLP traces path unless the endpoint already includes it. */
 function tracesUrl(endpoint: string): string {
   const base = endpoint.replace(/\/+$/, '')
   return base.endsWith(TRACES_PATH) ? base : base + TRACES_PATH
 }
 
-/** The part of the requests that is recorded: of the settings, else of the environment. */
+/** Resolves the sample rate from the settings, falling back to the environment. */
 export function sampleRateOf(
   { sampleRate }: Pick<TracingConfig, 'sampleRate'>,
   env: Environment = process.env,
@@ -114,10 +120,13 @@ export function queueLimitsOf(env: Environment = process.env): QueueLimits {
   }
 }
 
-/** The methods of RFC 9110, PATCH and QUERY, as in OpenTelemetry's conventions for HTTP. */
+/** The RFC 9110 methods plus PATCH and QUERY, as in OpenTelemetry's HTTP semantic conventions. */
 const KNOWN_METHODS = 'CONNECT,DELETE,GET,HEAD,OPTIONS,PATCH,POST,PUT,QUERY,TRACE'
 
-/** The methods that spans name; the variable replaces the list. Case counts. */
+/**
+ * Returns the HTTP methods that spans report by name (case-sensitive). The environment variable
+ * replaces the default list.
+ */
 export function knownMethodsOf(env: Environment = process.env): ReadonlySet<string> {
   const list = env['OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS'] || KNOWN_METHODS
   return new Set(list.split(',').map((method) => method.trim()))

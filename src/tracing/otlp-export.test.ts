@@ -28,7 +28,7 @@ async function silentPort(): Promise<number> {
   return port
 }
 
-test('OtlpExport: the timeout includes the dial of the collector', async () => {
+test('OtlpExport: the timeout includes connecting to the collector', async () => {
   const url = `http://127.0.0.1:${await silentPort()}/v1/traces`
   const error = await new Promise((resolve) => {
     const spans = new OtlpExport({
@@ -63,13 +63,13 @@ test.each([
   [[429], { 'retry-after': '3600' }, 'Error: the collector responds with status 429'],
   [[400], {}, 'Error: the collector responds with status 400'],
   [[500], {}, 'Error: the collector responds with status 500'],
-])('CollectorClient: the statuses %j with %j give %j', async (statuses, fields, outcome) => {
+])('CollectorClient: response statuses %j with headers %j result in %j', async (statuses, fields, outcome) => {
   const left = [...statuses]
   const sent = await send((_request, response) => response.writeHead(left.shift()!, fields).end())
   expect([sent, left]).toEqual([outcome, []])
 })
 
-test('CollectorClient: it names itself, compresses, and takes the proxy', async () => {
+test('CollectorClient: sends a User-Agent, compresses the body and honors HTTP_PROXY', async () => {
   const proxy = await startConnectProxy()
   onTestFinished(() => void vi.unstubAllEnvs())
   vi.stubEnv('HTTP_PROXY', proxy.url).stubEnv('NO_PROXY', '').stubEnv('no_proxy', '')

@@ -22,28 +22,32 @@ export interface OtlpExportOptions {
   readonly collector: Collector
   readonly tls?: ClientTls | undefined
   readonly limits: QueueLimits
-  /** Describe the program; OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES go before them. */
+  /**
+   * Resource attributes of this process. OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES override
+   * them.
+   */
   readonly resource: SpanAttributes
-  /** Describe the agents whose spans come through a node. */
+  /** Resource attributes for the agent spans that a node exports on the agents' behalf. */
   readonly agentResource: SpanAttributes
   readonly version: string
-  /** A batch has left the queue and reached the collector, or not. */
+  /** Called when a batch export has finished, whether it succeeded or failed. */
   readonly sent: (spanCount: number, outcome: PartialSuccess | Error) => void
 }
 
 /**
- * Sends spans in batches:
+ * Exports spans in batches:
  *
- *     add ──▶ OtlpSpans, encoded ──full, or after a delay──▶ CollectorClient
+ *     add ──▶ OtlpSpans (encoded) ──batch full or delay elapsed──▶ CollectorClient
  *
- * Only this file loads a package of OpenTelemetry: import it when tracing is on.
+ * This is the only file that loads an OpenTelemetry package, so import it only if tracing is
+ * enabled.
  */
 export class OtlpExport {
   private readonly options: OtlpExportOptions
   private readonly own: OtlpSpans
   private readonly agents: OtlpSpans
   private readonly client: CollectorClient
-  /** The batches on their way; the queue of spans bounds them. */
+  /** In-flight batches. Their number is bounded by the span queue limit. */
   private readonly sending = new Set<Promise<void>>()
   private spanCount = 0
   private delay: NodeJS.Timeout | undefined
@@ -65,7 +69,7 @@ export class OtlpExport {
     this.delay ??= setTimeout(() => this.send(), delayMs).unref()
   }
 
-  /** Sends what is left. */
+  /** Flushes the remaining spans and closes the client. */
   async close(): Promise<void> {
     this.send()
     await Promise.all(this.sending)
@@ -93,7 +97,7 @@ export class OtlpExport {
   }
 }
 
-/** OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES, whose values are texts. */
+/** Reads OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES. All values are strings. */
 function inheritedResource(): SpanAttributes {
   const { attributes } = detectResources({ detectors: [envDetector] })
   return Object.fromEntries(
@@ -101,21 +105,21 @@ function inheritedResource(): SpanAttributes {
   )
 }
 
-/** OTLP/HTTP, "Retryable Response Codes". No other status may be retried. */
+/** From OTLP/HTTP, "Retryable Response Codes". No other status may be retried. */
 const RETRIED_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504])
 const RETRY = { minMs: 1_000, maxMs: 5_000, jitter: 0.2 }
 
-/** A response has a number and a message. */
+/** A valid response contains only a count and a message. */
 const RESPONSE_BYTES_MAX = 64 * 1_024
 
-/** An attempt that has failed. */
+/** A failed export attempt. */
 interface Failure {
   readonly error: Error
-  /** The least delay before the next attempt; infinite if none may follow. */
+  /** Minimum delay before the next attempt. Infinity if the failure is not retryable. */
   readonly waitMs: number
 }
 
-/** Sends batches of spans to a collector, by OTLP over HTTP with protobuf. */
+/** Sends span batches to a collector using OTLP/HTTP with protobuf encoding. */
 export class CollectorClient {
   private readonly collector: Collector
   private readonly tls: ClientTls | undefined
@@ -127,7 +131,7 @@ export class CollectorClient {
     this.tls = tls
   }
 
-  /** Sends and retries for up to `timeoutMs`. Rejects with the last reason. */
+  /** Sends a batch, retrying for up to `timeoutMs`. Rejects with the last error. */
   async send(request: Uint8Array, timeoutMs: number): Promise<PartialSuccess> {
     const signal = AbortSignal.timeout(timeoutMs)
     const endMs = performance.now() + timeoutMs
@@ -158,7 +162,7 @@ export class CollectorClient {
     }
     const target = { url: new URL(collector.url), tls, dialer, connections }
     const response = await sendRequest({ ...target, method: 'POST', headers, body, signal })
-    // The status has decided: a retry for a broken body would send the spans twice.
+    // Ignore body errors. The status decides the outcome, and retrying would duplicate the spans.
     const content = await readBytes(response, RESPONSE_BYTES_MAX).catch(() => Buffer.alloc(0))
     const { statusCode: status = 0 } = response
     if (status >= 200 && status < 300) return readPartialSuccess(content)

@@ -22,7 +22,7 @@ function sent(spans: OtlpSpans) {
   return decodeSpans(request.bytes)
 }
 
-test('OtlpSpans: a collector reads the spans of each batch, with their program', () => {
+test('OtlpSpans: each batch decodes to its spans and their resource', () => {
   const spans = new OtlpSpans({ resource: { 'service.name': 'piko' }, version: '1' })
   const read = {
     traceId: SPAN.traceId,
@@ -41,14 +41,14 @@ test('OtlpSpans: a collector reads the spans of each batch, with their program',
   expect(sent(spans)).toEqual([read, read, read])
 })
 
-test('OtlpSpans: more values than are kept encoded arrive as they are', () => {
+test('OtlpSpans: encodes values correctly once the attribute cache is full', () => {
   const spans = new OtlpSpans({ resource: {}, version: '1' })
   const paths = Array.from({ length: 600 }, (_, i) => `/${i % 300}`)
   for (const path of paths) spans.add({ ...SPAN, attributes: { path } })
   expect(sent(spans).map(({ attributes }) => attributes['path'])).toEqual(paths)
 })
 
-test('OtlpSpans: spans have the attributes that others share, and their own', () => {
+test('OtlpSpans: a span has both the shared attributes and its own', () => {
   const spans = new OtlpSpans({ resource: {}, version: '1' })
   const attributes = new RequestAttributes({ node: 'n1' })
   const request = { endpointId: 'é'.repeat(400), method: 'GET' }
@@ -65,7 +65,7 @@ test('OtlpSpans: spans have the attributes that others share, and their own', ()
   expect(sent(spans).map(({ attributes: all }) => all)).toEqual([answered, answered, read])
 })
 
-test('OtlpSpans: texts that clients choose have a limit', () => {
+test('OtlpSpans: truncates client-controlled strings', () => {
   const spans = new OtlpSpans({ resource: {}, version: '1' })
   const long = 'é'.repeat(5_000)
   spans.add({ ...SPAN, name: long, attributes: { long }, error: long })

@@ -2,16 +2,16 @@ import { detached } from '../log/detached.ts'
 import { ProtobufWriter } from './protobuf-writer.ts'
 import type { Span, SpanAttributes } from './span.ts'
 
-/** The program whose spans are sent. */
+/** Describes the process that produced the spans. */
 export interface SpanOrigin {
   readonly resource: SpanAttributes
-  /** Of Piko. */
+  /** The Piko version. */
   readonly version: string
 }
 
 /**
- * The messages of OTLP that are written, with the tags of their fields: trace_service.proto,
- * trace.proto, resource.proto and common.proto of github.com/open-telemetry/opentelemetry-proto.
+ * Field tags of the OTLP messages that are written here. They come from trace_service.proto,
+ * trace.proto, resource.proto and common.proto in github.com/open-telemetry/opentelemetry-proto.
  */
 const REQUEST = { resourceSpans: 0x0a } as const
 const RESOURCE_SPANS = { resource: 0x0a, scopeSpans: 0x12 } as const
@@ -35,33 +35,33 @@ const ANY_VALUE = { text: 0x0a, bool: 0x10, int: 0x18, double: 0x21 } as const
 
 type Value = SpanAttributes[string]
 
-/** Of each attribute, the values that are kept encoded. */
+/** Maximum number of encoded values cached per attribute. */
 const KNOWN_VALUES_MAX = 256
 
 const KINDS = { server: 2, client: 3 } as const
 const STATUS_ERROR = 2
 const TWO_32 = 2 ** 32
-/** Of the length of a usual span. */
+/** Size of the length prefix for a typical span. */
 const SPAN_LENGTH_BYTES = 2
-/** Of the two messages around the spans. */
+/** Upper bound for the tags and length prefixes of the two messages that wrap the spans. */
 const HEADERS_BYTES_MAX = 12
 
-/** The longest text of an attribute or an error; clients choose some of them. */
+/** Maximum length of an attribute value or error message, since clients control some of them. */
 const TEXT_MAX = 1_024
 
 /**
- * The spans of one program, encoded when they end: they wait as bytes, which cost the garbage
- * collector nothing, and a full batch needs no work at once.
+ * Buffers the spans of one resource. Each span is encoded as soon as it ends, so queued spans cause
+ * no GC pressure and sending a full batch causes no CPU spike.
  */
 export class OtlpSpans {
   private readonly resource: Uint8Array
   private readonly scope: Uint8Array
   private readonly spans = new ProtobufWriter()
-  /** Encoded attributes by name and value: most spans repeat those of others. */
+  /** Cache of encoded attributes by name and value, since most spans repeat the same ones. */
   private readonly known = new Map<string, Map<Value, Uint8Array>>()
   private readonly common = new WeakMap<SpanAttributes, Uint8Array>()
   private traceId = ''
-  /** With its tag and length. */
+  /** The last trace id, encoded with its tag and length prefix. */
   private readonly encodedTraceId = new Uint8Array(18)
 
   constructor({ resource, version }: SpanOrigin) {
@@ -101,12 +101,12 @@ export class OtlpSpans {
     spans.close(start, SPAN_LENGTH_BYTES)
   }
 
-  /** The most bytes that `moveTo` writes. */
+  /** Upper bound on the number of bytes that `moveTo` writes. */
   get byteLength(): number {
     return this.resource.length + this.scope.length + this.spans.byteLength + HEADERS_BYTES_MAX
   }
 
-  /** Moves the spans to a request for the collector, if there are any. */
+  /** Moves the buffered spans, if any, into an export request. */
   moveTo(request: ProtobufWriter): void {
     if (this.spans.byteLength === 0) return
     const program = request.open(REQUEST.resourceSpans)
@@ -115,13 +115,13 @@ export class OtlpSpans {
     request.raw(this.scope)
     request.raw(this.spans.bytes)
     this.spans.clear()
-    // Values that never repeat, as paths may, do not keep out others for long.
+    // Clear full caches, so that values that never repeat (such as paths) do not crowd out others.
     for (const values of this.known.values()) if (values.size === KNOWN_VALUES_MAX) values.clear()
     request.close(spans)
     request.close(program)
   }
 
-  /** Most spans have the same trace as the one before. */
+  /** Reuses the encoded trace id if possible, since consecutive spans usually share a trace. */
   private addTraceId(traceId: string): void {
     const { spans } = this
     if (traceId === this.traceId) return spans.raw(this.encodedTraceId)

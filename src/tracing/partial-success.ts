@@ -1,20 +1,20 @@
-/** The spans of a request that a collector has rejected although it responded with success. */
+/** The spans that a collector rejected despite responding with a success status. */
 export interface PartialSuccess {
   readonly rejected: number
-  /** The reason; without rejected spans, a warning. */
+  /** The reason for the rejection, or a warning if no spans were rejected. */
   readonly message: string
 }
 
 const VARINT = 0
 const BYTES = 2
-/** The lengths of the wire types 1 and 5. */
+/** Sizes of the fixed-width protobuf wire types 1 and 5. */
 const FIXED_BYTES = new Map([
   [1, 8],
   [5, 4],
 ])
 
 /**
- * Reads an `ExportTraceServiceResponse` of OTLP. Any other body counts as full success.
+ * Parses an OTLP `ExportTraceServiceResponse`. Any other body counts as a full success.
  *
  *     1: partial_success { 1: rejected_spans, 2: error_message }
  */
@@ -23,13 +23,16 @@ export function readPartialSuccess(body: Buffer): PartialSuccess {
   const fields = typeof partial === 'object' ? fieldsOf(partial) : undefined
   const [rejected, message] = [fields?.get(1), fields?.get(2)]
   return {
-    // Negative numbers are written as 2⁶³ and above.
+    // Negative numbers are encoded as values of 2⁶³ and above.
     rejected: typeof rejected === 'number' && rejected < 2 ** 63 ? rejected : 0,
     message: typeof message === 'object' ? message.toString('utf8') : '',
   }
 }
 
-/** The numbers and byte strings of a protobuf message, up to its first malformed field. */
+/**
+ * Parses the varint and length-delimited fields of a protobuf message, stopping at the first
+ * malformed field.
+ */
 function fieldsOf(message: Buffer): ReadonlyMap<number, number | Buffer> {
   const fields = new Map<number, number | Buffer>()
   let at = 0

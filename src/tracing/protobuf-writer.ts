@@ -1,21 +1,21 @@
 const BYTES_MIN = 16_384
 const BYTES_KEPT_MAX = 4_194_304
 
-/** Codes from here on need several bytes in UTF-8, and lengths from here on as a varint. */
+/** The smallest value that needs more than one byte, both in UTF-8 and as a varint. */
 const ONE_BYTE_END = 0x80
 
-/** The value of each hexadecimal digit, by its code. */
+/** Maps the character code of a hex digit to its value. */
 const DIGIT_VALUES = Uint8Array.from({ length: ONE_BYTE_END }, (_, code) =>
   Math.max(0, '0123456789abcdef'.indexOf(String.fromCharCode(code))),
 )
 
 /**
- * Writes protobuf messages into a buffer that grows and is reused. A field is a tag, which is the
- * number of the field and the type of the value, and the value:
+ * Writes protobuf messages into a growable, reusable buffer. Each field is a tag (field number and
+ * wire type) followed by the value:
  *
  *     tag │ varint                  int, bool, enum
  *     tag │ 8 bytes                 fixed64, double
- *     tag │ length │ bytes          text, bytes, a message
+ *     tag │ length │ bytes          string, bytes, nested message
  */
 export class ProtobufWriter {
   private buffer: Buffer
@@ -31,25 +31,25 @@ export class ProtobufWriter {
     return this.at
   }
 
-  /** All fields. Valid until the next call of any method. */
+  /** The bytes written so far. Valid only until the next method call. */
   get bytes(): Uint8Array {
     return this.buffer.subarray(0, this.at)
   }
 
-  /** A buffer that grew large for a rare burst is dropped. */
+  /** Resets the writer, releasing the buffer if a burst made it unusually large. */
   clear(): void {
     this.at = 0
     if (this.buffer.length > BYTES_KEPT_MAX) this.allocate(BYTES_MIN)
   }
 
-  /** Fields that are encoded already. */
+  /** Appends fields that are already encoded. */
   raw(bytes: Uint8Array): void {
     this.makeRoom(bytes.length)
     this.buffer.set(bytes, this.at)
     this.at += bytes.length
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1. */
   int(tag: number, value: number): void {
     this.makeRoom(9)
     this.buffer[this.at++] = tag
@@ -71,7 +71,7 @@ export class ProtobufWriter {
     this.at += 9
   }
 
-  /** At most 127 bytes, given as lower-case hexadecimal digits. */
+  /** Writes up to 127 bytes, given as lowercase hex digits. */
   hex(tag: number, digits: string): void {
     this.makeRoom(2 + digits.length / 2)
     const { buffer } = this
@@ -92,7 +92,7 @@ export class ProtobufWriter {
     this.varint(value.length)
     const { buffer } = this
     let { at } = this
-    // For short texts a loop is faster than a call of `write`.
+    // For short strings, a loop is faster than calling `Buffer.write`.
     for (let i = 0; i < value.length; i++) {
       const code = value.charCodeAt(i)
       if (code >= ONE_BYTE_END) return this.utf8(start + 1, value)
@@ -102,8 +102,8 @@ export class ProtobufWriter {
   }
 
   /**
-   * Begins a message in this one, after room for its length: one byte is enough for 127, two for
-   * 16,383. The result is for `close`.
+   * Starts a nested message, reserving `lengthBytes` for its length prefix: one byte for lengths up
+   * to 127, two for up to 16,383. Returns the offset to pass to `close`.
    */
   open(tag: number, lengthBytes = 1): number {
     this.makeRoom(1 + lengthBytes)
@@ -112,7 +112,10 @@ export class ProtobufWriter {
     return this.at
   }
 
-  /** Ends the message that began at `start`. It is moved if its length does not fit its room. */
+  /**
+   * Finishes the nested message at `start`, shifting it if its length prefix differs from the
+   * reserved size.
+   */
   close(start: number, lengthBytes = 1): void {
     const length = this.at - start
     const moved = start - lengthBytes + varintBytes(length)
@@ -125,7 +128,7 @@ export class ProtobufWriter {
     this.at += length
   }
 
-  /** Copies the last bytes that were written, as many as `target` has. */
+  /** Fills `target` with the most recently written bytes. */
   copyLast(target: Uint8Array): void {
     const start = this.at - target.length
     for (let i = 0; i < target.length; i++) target[i] = this.buffer[start + i] as number
@@ -137,7 +140,7 @@ export class ProtobufWriter {
     this.at += this.buffer.write(value, this.at)
   }
 
-  /** Groups of seven bits, the lowest first; the high bit says that another one follows. */
+  /** Writes seven bits per byte, least significant first. The high bit marks a continuation. */
   private varint(value: number): void {
     let rest = value
     while (rest >= ONE_BYTE_END) {

@@ -3,14 +3,14 @@ import { BoundedMap } from '../std/bounded-map.ts'
 import { knownMethodsOf } from './environment.ts'
 import type { SpanAttributes } from './span.ts'
 
-/** Clients choose methods, so that the memory of what was asked for has a bound. */
+/** The cache must be bounded because clients control the request method. */
 const KNOWN_MAX = 1_024
 
-/** The facts that several spans of a request share. */
+/** The request properties shared by several spans. */
 export interface DescribedRequest {
   readonly endpointId: string
   readonly method: string
-  /** 0 without a response. */
+  /** 0 if there was no response. */
   readonly status: number
 }
 
@@ -19,15 +19,15 @@ interface KnownRequest extends DescribedRequest {
 }
 
 /**
- * The attributes that most spans of a program repeat: one object for each endpoint, method and
- * status, so that each is encoded only once (OtlpSpans).
+ * Caches the attributes that most spans repeat. There is one object per combination of endpoint,
+ * method and status, so that OtlpSpans encodes each only once.
  */
 export class RequestAttributes {
-  /** The attributes of all spans. */
+  /** Attributes included in every span. */
   private readonly program: SpanAttributes
   private readonly methods = knownMethodsOf()
   private readonly known = new BoundedMap<string, KnownRequest>(KNOWN_MAX)
-  /** Several spans of a request ask for the same. */
+  /** The most recent entry, since several spans of one request look up the same attributes. */
   private last: KnownRequest | undefined
 
   constructor(program: SpanAttributes = {}) {
@@ -39,7 +39,10 @@ export class RequestAttributes {
     return this.last.attributes
   }
 
-  /** The name of a request's span. Clients must not choose it: backends index names. */
+  /**
+   * Returns the span name for a request. Unknown methods become `HTTP`, because backends index span
+   * names and clients must not control them.
+   */
   nameOf(method: string): string {
     return this.methods.has(method) ? method : 'HTTP'
   }

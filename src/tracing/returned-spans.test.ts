@@ -19,7 +19,7 @@ const CALL: ServiceCall = {
 }
 
 test.each([CALL, { ...CALL, status: 0, error: 'connection refused' }])(
-  'ReturnedCall: the node reads what the agent wrote, in any pieces',
+  'ReturnedCall: parses what the agent wrote, however it is split into chunks',
   (call) => {
     const line = formatServiceCall(call)
     expect(new ReturnedCall().push(line)).toEqual(call)
@@ -29,7 +29,7 @@ test.each([CALL, { ...CALL, status: 0, error: 'connection refused' }])(
   },
 )
 
-test('ReturnedCall: an error is cut to the limit and stays one line', () => {
+test('ReturnedCall: an error message is truncated and kept on one line', () => {
   const line = formatServiceCall({ ...CALL, error: `é\n${'a'.repeat(5_000)}` })
   expect(line.length).toBeLessThan(RETURNED_BYTES_MAX)
   expect(new ReturnedCall().push(line)).toEqual({ ...CALL, error: `é ${'a'.repeat(254)}` })
@@ -47,17 +47,17 @@ test.each([
   WELL_FORMED.replace('12345', '1e9'),
   WELL_FORMED.replace('::1', ''),
   WELL_FORMED + WELL_FORMED,
-])('ReturnedCall: %j is none', (text) => {
+])('ReturnedCall: rejects the malformed line %j', (text) => {
   expect(new ReturnedCall().push(Buffer.from(text))).toBeUndefined()
 })
 
-test('ReturnedCall: a line without an end is given up at the limit', () => {
+test('ReturnedCall: rejects an unterminated line at the length limit', () => {
   const returned = new ReturnedCall()
   expect(returned.push(Buffer.alloc(RETURNED_BYTES_MAX, 'a'))).toBe('more')
   expect(returned.push(Buffer.from('a'))).toBeUndefined()
 })
 
-test('spansOf: the service’s span is below that of the agent, and says where it was sent', () => {
+test('spansOf: the service span is a child of the agent span and records the service address', () => {
   const request = { traceId: 'a'.repeat(32), startMs: 1_000, endpointId: 'e', method: 'GET' }
   const [agent, service] = spansOf({ ...CALL, status: 503 }, request, new RequestAttributes())
   expect(agent).toMatchObject({ name: 'agent', parentId: CALL.parentId, error: 'status 503' })

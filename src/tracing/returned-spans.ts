@@ -3,23 +3,23 @@ import type { RequestAttributes } from './request-attributes.ts'
 import type { Span } from './span.ts'
 
 /**
- * A recorded request at an agent, which has two spans with the same time: `agent`, and below it
- * `service`, which is the parent of the service's own.
+ * A sampled request handled by an agent. It produces two spans with the same timing: `agent` and
+ * its child `service`, which is the parent of the service's own spans.
  */
 export interface ServiceCall {
-  /** The span that caused the request; '' is none. */
+  /** The parent span id, or empty if there is none. */
   readonly parentId: string
   readonly agentId: string
   readonly serviceId: string
   readonly durationMs: number
   readonly service: { readonly host: string; readonly port: number }
-  /** 0 without a response. */
+  /** 0 if there was no response. */
   readonly status: number
-  /** Why the response is the agent's own, or incomplete. */
+  /** Why the agent generated the response itself, or why the response is incomplete. */
   readonly error: string | undefined
 }
 
-/** The facts about the request that the node and the agent both know. */
+/** The request details known to both the node and the agent. */
 interface CalledRequest {
   readonly traceId: string
   readonly startMs: number
@@ -63,25 +63,25 @@ export function spansOf(
   ]
 }
 
-/** The longest line, with its end. */
+/** Maximum line length, including the newline. */
 export const RETURNED_BYTES_MAX = 2_048
 const ERROR_MAX = 256
 const LF = 0x0a
 
-/** The ids of the parent, the agent's span and the service's. */
+/** Matches the ids of the parent span, the agent span and the service span. */
 const IDS = /^((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})((?!0{16})[0-9a-f]{16})/
-/** Microseconds of at most a day, status, port, host, error. */
+/** Matches the duration in microseconds (up to a day), status, port, host and error. */
 const REST = / (\d{1,11}) (\d{1,3}) (\d{1,5}) ([!-~]{1,255}) ([^\n]{0,256})\n$/
 const LINE = new RegExp(IDS.source + REST.source)
 
 /**
- * Agents in networks that reach no collector send their spans to the node, after the response on
- * the tunnel's stream, as a line:
+ * Encodes an agent's spans as a single line. An agent that cannot reach a collector sends this line
+ * to the node on the tunnel stream, after the response:
  *
  *     <parent><agent><service> 1250 200 3000 127.0.0.1 <error>
  *     ids of 16 digits each    µs   status  port  host
  *
- * The node knows the rest, and the agent's clock does not matter.
+ * The node already knows the remaining details, so the agent's clock does not matter.
  */
 export function formatServiceCall(call: ServiceCall): Uint8Array {
   const { parentId, agentId, serviceId, durationMs, service, status, error } = call
@@ -92,11 +92,13 @@ export function formatServiceCall(call: ServiceCall): Uint8Array {
   return encodeLatin1(line)
 }
 
-/** Reads the line of an agent, which may come in pieces and hold anything. */
+/**
+ * Incrementally parses the line sent by an agent. The input is untrusted and may arrive in chunks.
+ */
 export class ReturnedCall {
   private held: Uint8Array | undefined
 
-  /** Undefined: the line is malformed. `more`: its end has not come. */
+  /** Returns the parsed call, `more` if the line is incomplete, or undefined if it is malformed. */
   push(bytes: Uint8Array): ServiceCall | 'more' | undefined {
     const all = this.held === undefined ? bytes : Buffer.concat([this.held, bytes])
     if (all.length > RETURNED_BYTES_MAX) return undefined

@@ -17,13 +17,13 @@ function isSampled(isChosen: boolean, fields: string[], address: string): boolea
   return sampler.sample(fields, address) !== undefined
 }
 
-test.each([false, true])('Sampler: a trusted client decides, whatever the rate says (%s)', (is) => {
+test.each([false, true])("Sampler: a trusted client's sampling decision overrides the rate (%s)", (is) => {
   expect(isSampled(is, recorded, FRIEND)).toBe(true)
   expect(isSampled(is, unrecorded, FRIEND)).toBe(false)
 })
 
 test.each([false, true])(
-  'Sampler: the rate decides for a stranger, whatever it asks (%s)',
+  "Sampler: an untrusted client's sampling decision is ignored (%s)",
   (is) => {
     expect(isSampled(is, recorded, STRANGER)).toBe(is)
     expect(isSampled(is, unrecorded, STRANGER)).toBe(is)
@@ -32,13 +32,13 @@ test.each([false, true])(
   },
 )
 
-test('Sampler: a malformed traceparent counts as none', () => {
+test('Sampler: ignores a malformed traceparent', () => {
   const malformed = ['traceparent', `${'x'.repeat(54)}1`]
   expect(isSampled(false, malformed, FRIEND)).toBe(false)
   expect(isSampled(true, malformed, FRIEND)).toBe(true)
 })
 
-test('Sampler: at the rates 0 and 1 chance has no part', () => {
+test('Sampler: rates 0 and 1 are deterministic', () => {
   const sampler = new Sampler({ sampleRate: 0, trusted: [] })
   const count = () =>
     Array.from({ length: 1_000 }, () => sampler.sample([], STRANGER)).filter(Boolean).length
@@ -47,7 +47,7 @@ test('Sampler: at the rates 0 and 1 chance has no part', () => {
   expect(count()).toBe(1_000)
 })
 
-test('Sampler: a recorded request goes on with the trace of its client', () => {
+test("Sampler: a sampled request continues the client's trace", () => {
   const sampler = new Sampler({ sampleRate: 1, trusted: [] })
   expect(sampler.sample(recorded, STRANGER)?.parent?.traceId).toBe('a'.repeat(32))
   expect(sampler.sample([], STRANGER)).toEqual({ parent: undefined })

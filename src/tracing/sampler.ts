@@ -3,13 +3,13 @@ import { NetworkSet } from '../net/limits/network-set.ts'
 import { isMarkedSampled, type TraceParent, traceParentOf } from './trace-context.ts'
 
 export interface SamplerOptions {
-  /** The part of the requests that is recorded, from 0 to 1. */
+  /** Fraction of requests to sample, from 0 to 1. */
   readonly sampleRate: number
-  /** Networks of the clients that decide for themselves, by `traceparent`. */
+  /** CIDR ranges of the clients whose `traceparent` sampling decision is honored. */
   readonly trusted: readonly string[]
 }
 
-/** A request that is recorded, with the span that caused it if the client named one. */
+/** A decision to sample a request, with the parent span if the client sent one. */
 export interface Sampled {
   readonly parent: TraceParent | undefined
 }
@@ -17,8 +17,8 @@ export interface Sampled {
 const WITHOUT_PARENT: Sampled = { parent: undefined }
 
 /**
- * Decides which requests are recorded. Every request asks, so most of them get their answer from
- * one random number and a look for `traceparent`.
+ * Decides which requests are sampled. This runs for every request, so the common case costs only
+ * one random number and a `traceparent` lookup.
  */
 export class Sampler {
   private rate = 0
@@ -35,7 +35,7 @@ export class Sampler {
     this.trustsSome = trusted.length > 0
   }
 
-  /** Undefined: the request is not recorded. */
+  /** Returns undefined if the request is not sampled. */
   sample(fields: Readonly<Fields>, clientAddress: string): Sampled | undefined {
     const isChosen = Math.random() < this.rate
     if (!isChosen && !this.trustsSome) return undefined
@@ -43,7 +43,7 @@ export class Sampler {
     if (value === undefined) return isChosen ? WITHOUT_PARENT : undefined
     const wantsOther = isMarkedSampled(value) !== isChosen
     const isFollowed = wantsOther && this.trusted.includes(clientAddress)
-    // Most requests end here, before their `traceparent` is parsed.
+    // Most requests return here, before `traceparent` is parsed.
     if (!isChosen && !isFollowed) return undefined
     const parent = traceParentOf(fields)
     if (parent === undefined) return isChosen ? WITHOUT_PARENT : undefined

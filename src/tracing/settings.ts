@@ -4,7 +4,7 @@ import { type ConfigOf, section } from '../config/schema/section.ts'
 import { secret, url } from '../config/schema/text-fields.ts'
 import { networks } from '../net/limits/settings.ts'
 
-/** The part of the requests that is recorded unless a setting or the environment says otherwise. */
+/** Fraction of requests sampled unless a setting or environment variable overrides it. */
 export const DEFAULT_SAMPLE_RATE = 0.01
 
 const fields = {
@@ -12,16 +12,17 @@ const fields = {
     ifEmpty: 'harmless',
     basic: true,
     help:
-      'Collector that spans are sent to, by OTLP over HTTP: http://collector:4318. Empty: no ' +
-      'tracing, unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
+      'OTLP/HTTP collector to send spans to, such as http://collector:4318. If empty, ' +
+        'tracing is disabled unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
   }),
   ...orFile(
     'headers',
     secret({
       ifEmpty: 'harmless',
-      help: 'Headers for the collector, such as its token: Authorization=Bearer abc,X-Org=1.',
+      help: 'Headers to send to the collector, for example for authentication: ' +
+        'Authorization=Bearer abc,X-Org=1.',
       check: (headers) =>
-        parseHeaders(headers.reveal()) === undefined ? 'headers are not name=value,…' : undefined,
+        parseHeaders(headers.reveal()) === undefined ? 'headers must have the form name=value,…' : undefined,
     }),
   ),
   sampleRate: impliedNumber({
@@ -29,11 +30,11 @@ const fields = {
     min: 0,
     max: 1,
     reload: true,
-    help: 'Part of the requests that is recorded, from 0 to 1.',
+    help: 'Fraction of requests to sample, from 0 to 1.',
   }),
 }
 
-/** The tracing of a node, which decides which requests are recorded. */
+/** Tracing settings for a node, which makes the sampling decisions. */
 export const serverTracingSection = section(
   {
     ...fields,
@@ -41,23 +42,24 @@ export const serverTracingSection = section(
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Addresses or networks of clients that decide for themselves which of their requests are ' +
-        'recorded, by traceparent. Those of proxy.trusted_proxies always do.',
+        'IP addresses or CIDR ranges of clients whose traceparent header decides whether ' +
+          'their requests are sampled. Addresses in proxy.trusted_proxies are always trusted.',
     }),
   },
-  { help: 'Which requests are recorded as traces, and where their spans go.' },
+  { help: 'Which requests are traced, and where spans are exported.' },
 )
 
-/** The tracing of an agent that reaches a collector by itself. */
+/** Tracing settings for an agent that exports directly to a collector. */
 export const agentTracingSection = section(fields, {
   help:
-    'Where the agent sends its spans. Without an endpoint they go to the node, which exports ' +
-    'them with its own. Requests that the node records are recorded here too.',
+    'Where the agent exports its spans. If no endpoint is set, the agent sends them to the ' +
+      'node, which exports them with its own. Requests sampled by the node are also sampled by ' +
+      'the agent.',
 })
 
 export type TracingConfig = ConfigOf<typeof agentTracingSection>
 
-/** Reads `name=value,name=value` with percent-encoded values, as OTEL_EXPORTER_OTLP_HEADERS has. */
+/** Parses `name=value,name=value` with percent-encoded values, as in OTEL_EXPORTER_OTLP_HEADERS. */
 export function parseHeaders(text: string): Readonly<Record<string, string>> | undefined {
   const headers: Record<string, string> = {}
   for (const pair of text.split(',')) {

@@ -14,26 +14,26 @@ import type { Span, SpanAttributes } from './span.ts'
 
 export interface SpanExportOptions {
   readonly collector: Collector
-  /** Describe the program: `service.name`, `service.instance.id`. */
+  /** Resource attributes of this process, such as `service.name` and `service.instance.id`. */
   readonly resource: SpanAttributes
   readonly metrics: Metrics
   readonly logger: Logger
 }
 
-/** The least time between two log lines about one trouble. */
+/** Minimum interval between repeats of the same warning. */
 const SAME_TROUBLE_MS = 60_000
-/** A collector's message is logged up to this length. */
+/** Maximum length of a collector message in the log. */
 const SHOWN_MAX = 300
-/** How long a program that ends may take to send its last spans. */
+/** How long to wait for the final spans to be exported at shutdown. */
 const LAST_SPANS_MS = 2_000
 
 /**
- * Sends the spans of a program to its collector:
+ * Exports a process's spans to its collector:
  *
- *     add ──▶ queue, bounded ──batches──▶ OtlpExport ──▶ collector
- *              └─ full: dropped, counted     └─ down: retried for 10 s, then dropped, counted
+ *     add ──▶ bounded queue ──batches──▶ OtlpExporter ──▶ collector
+ *              └─ full: drop and count    └─ down: retry for 10 s, then drop and count
  *
- * So a collector that is down costs no request, and no more memory than the queue.
+ * A collector outage therefore never affects requests, and uses no more memory than the queue.
  */
 export class SpanExport {
   private readonly options: SpanExportOptions
@@ -41,7 +41,7 @@ export class SpanExport {
   private readonly exported: Counter
   private readonly dropped: Family<Counter>
   private otlp: OtlpExport | undefined
-  /** Spans that were handed over, and have neither arrived nor been given up. */
+  /** Number of spans that are queued or in flight. */
   private waitingCount = 0
   private readonly troubles = new RepeatFilter(SAME_TROUBLE_MS)
 
@@ -50,17 +50,17 @@ export class SpanExport {
     const { metrics } = options
     this.exported = metrics.counter(
       'piko_tracing_spans_exported_total',
-      'Spans that the collector took.',
+      'Spans accepted by the collector.',
     )
     this.dropped = metrics.counterFamily(
       'piko_tracing_spans_dropped_total',
-      'Dropped spans: the queue was full (queue), or the collector took none (collector) or not ' +
-        'all (rejected).',
+      'Spans dropped because the queue was full (queue), the export failed (collector), or ' +
+        'the collector rejected part of a batch (rejected).',
       ['reason'],
     )
   }
 
-  /** Loads the exporter. Spans that come before are dropped. */
+  /** Loads the exporter. Spans added before this completes are dropped. */
   async start(): Promise<void> {
     const { OtlpExport } = await import('./otlp-export.ts')
     const { collector, resource } = this.options
@@ -76,7 +76,9 @@ export class SpanExport {
     })
   }
 
-  /** `isOfAgent`: a span that an agent without a collector sent to this node. */
+  /**
+   * Queues a span. `isFromAgent` marks a span that an agent without a collector sent to this node.
+   */
   add(span: Span, isOfAgent = false): void {
     if (this.otlp === undefined || this.waitingCount >= this.limits.spansMax) {
       return this.dropped.with('queue').inc()
@@ -85,7 +87,7 @@ export class SpanExport {
     this.otlp.add(span, isOfAgent)
   }
 
-  /** Sends what is left, if the collector takes it soon. */
+  /** Flushes the remaining spans, waiting up to FLUSH_TIMEOUT_MS. */
   async close(): Promise<void> {
     const { otlp } = this
     this.otlp = undefined
@@ -97,7 +99,9 @@ export class SpanExport {
     clearTimeout(patience)
   }
 
-  /** Tracing never stops a start: with unusable files, the default authorities are trusted. */
+  /**
+   * Falls back to the default CAs if the files are unusable, since tracing must not block startup.
+   */
   private loadTls(): ClientTls | undefined {
     const { collector, logger } = this.options
     try {
@@ -113,7 +117,7 @@ export class SpanExport {
     this.waitingCount -= spanCount
     if (outcome instanceof Error) {
       this.dropped.with('collector').inc(spanCount)
-      return this.warn('the collector takes no spans', describeError(outcome), spanCount)
+      return this.warn('failed to export spans to the collector', describeError(outcome), spanCount)
     }
     const rejected = Math.min(spanCount, outcome.rejected)
     const reason = outcome.message.slice(0, SHOWN_MAX)
@@ -121,7 +125,7 @@ export class SpanExport {
     if (rejected > 0) {
       this.dropped.with('rejected').inc(rejected)
       this.warn('the collector rejects spans', reason, rejected)
-    } else if (reason !== '') this.warn('the collector warns', reason, 0)
+    } else if (reason !== '') this.warn('the collector returned a warning', reason, 0)
   }
 
   private warn(text: string, reason: string, dropped: number): void {

@@ -4,9 +4,9 @@ import type { SpanContext } from './trace-context.ts'
 const STOCK_BYTES = 4_096
 
 /**
- * Random hexadecimal digits for ids. They are made in stock, because to ask the system for each id
- * and to convert it costs ten times as much. An id that is kept for long is copied: it is a part of
- * the stock, and would keep all of it in memory.
+ * A pool of random hex digits for ids. Digits are generated in bulk, because generating and
+ * encoding each id separately costs ten times as much. Copy an id before keeping it for long: it is
+ * a slice of the pool and would keep the whole string in memory.
  */
 class RandomDigits {
   private stock = ''
@@ -23,29 +23,29 @@ class RandomDigits {
   }
 }
 
-/** `server`: it handles a request; `client`: it sends one and waits for the response. */
+/** A `server` span handles a request. A `client` span sends one and waits for the response. */
 export type SpanKind = 'server' | 'client'
 
-/** By the names of OpenTelemetry's semantic conventions; Piko's own begin with `piko.`. */
+/** Names follow OpenTelemetry's semantic conventions. Piko-specific names start with `piko.`. */
 export type SpanAttributes = Readonly<Record<string, string | number | boolean>>
 
-/** A part of a request's way, with its time. */
+/** One timed operation within a trace. */
 export interface Span extends SpanContext {
-  /** '' is the first span of its trace. */
+  /** Empty for the root span of a trace. */
   readonly parentId: string
   readonly name: string
   readonly kind: SpanKind
-  /** Milliseconds since 1970, with fractions. */
+  /** Unix time in fractional milliseconds. */
   readonly startMs: number
   readonly endMs: number
   readonly attributes: SpanAttributes
-  /** Further attributes, in an object that other spans have as well (RequestAttributes). */
+  /** Additional attributes in an object shared with other spans (see RequestAttributes). */
   readonly common?: SpanAttributes
-  /** Why it failed. */
+  /** The error message, if the operation failed. */
   readonly error?: string | undefined
 }
 
-/** Takes spans that have ended. It reads them at once and keeps none of their texts. */
+/** Receives finished spans. It must read them synchronously and not retain their strings. */
 export interface SpanSink {
   add(span: Span): void
 }
@@ -60,7 +60,10 @@ export function newSpanId(): string {
   return DIGITS.take(16)
 }
 
-/** The time of `performance.now()` as milliseconds since 1970, by the clock as it is set now. */
+/**
+ * Returns the offset that converts `performance.now()` to Unix time in ms, based on the current
+ * wall clock.
+ */
 export function epochOffsetMs(): number {
   return Date.now() - performance.now()
 }

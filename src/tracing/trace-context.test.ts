@@ -13,7 +13,7 @@ test.each([
   [`00-${TRACE}-${SPAN}-0f`, true],
   // A later version may say more behind what is known.
   [`01-${TRACE}-${SPAN}-01-more`, true],
-])('traceparent: %s is read', (value, isSampled) => {
+])('traceparent: parses %s', (value, isSampled) => {
   expect(parseTraceparent(value)).toEqual({ traceId: TRACE, spanId: SPAN, isSampled })
 })
 
@@ -27,16 +27,16 @@ test.each([
   `${VALID}-more`,
   `01-${TRACE}-${SPAN}-01more`,
   ` ${VALID}`,
-])('traceparent: %j is ignored', (value) => {
+])('traceparent: ignores %j', (value) => {
   expect(parseTraceparent(value)).toBeUndefined()
 })
 
-test('traceparent: a request with two of them names no cause', () => {
+test('traceparent: a request with duplicate headers has no parent span', () => {
   expect(traceParentOf(['Traceparent', VALID])?.traceId).toBe(TRACE)
   expect(traceParentOf(['Traceparent', VALID, 'traceparent', VALID])).toBeUndefined()
 })
 
-test('traceparent: a head gets another one, and keeps the state of the same trace', () => {
+test('traceparent: replaces the header, and keeps tracestate only within the same trace', () => {
   const head = `GET / HTTP/1.1\r\nTraceParent: old\r\nHost: a\r\nTracestate: a=1\r\n\r\n`
   const context = { traceId: TRACE, spanId: SPAN }
   const line = `GET / HTTP/1.1\r\ntraceparent: ${VALID}\r\nHost: a\r\n`
@@ -51,7 +51,7 @@ test.each([
   [`01-${TRACE}-${SPAN}-fe-more`, '03'],
   [`00-${'a'.repeat(32)}-${SPAN}-03`, '01'],
   [`00-${TRACE}-${SPAN}-03-more`, '01'],
-])('traceparent: the one that replaces %s has the flags %s', (replaced, flags) => {
+])('traceparent: the replacement for %s has flags %s', (replaced, flags) => {
   const head = `GET / HTTP/1.1\r\nTraceparent: ${replaced}\r\n\r\n`
   const written = withTraceparent(head, { traceId: TRACE, spanId: SPAN }, true)
   expect(written).toContain(`-${SPAN}-${flags}\r\n`)

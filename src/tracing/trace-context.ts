@@ -1,6 +1,6 @@
 import { type Fields, fieldCount, fieldValue } from '../http/fields.ts'
 
-/** The ids of a span, by which others refer to it (W3C Trace Context). */
+/** The ids that identify a span (W3C Trace Context). */
 export interface SpanContext {
   /** 32 hexadecimal digits. */
   readonly traceId: string
@@ -8,9 +8,7 @@ export interface SpanContext {
   readonly spanId: string
 }
 
-/**
- * The content of `traceparent`: the span that caused a request, and whether its trace is recorded.
- */
+/** A parsed `traceparent` header: the parent span and whether its trace is sampled. */
 export interface TraceParent extends SpanContext {
   readonly isSampled: boolean
 }
@@ -22,7 +20,10 @@ const SAMPLED = 1
 const RANDOM = 2
 const FIRST_LETTER = 0x61
 
-/** Reads a `traceparent`; undefined if it is malformed. Later versions may be longer. */
+/**
+ * Parses a `traceparent` header, or returns undefined if it is malformed. Versions after 00 may
+ * have trailing fields.
+ */
 export function parseTraceparent(value: string): TraceParent | undefined {
   const match = TRACEPARENT.exec(value)
   if (match === null) return undefined
@@ -33,8 +34,9 @@ export function parseTraceparent(value: string): TraceParent | undefined {
 }
 
 /**
- * Whether the last hexadecimal digit of a `traceparent` is odd, which means sampled. It costs a
- * fraction of parsing the value, which may be malformed. Odd letters have even character codes.
+ * Checks the sampled flag, which is set if the last hex digit of the flags is odd. This is much
+ * cheaper than parsing, but does not validate the value. Letters with odd values (b, d, f) have
+ * even character codes.
  */
 export function isMarkedSampled(value: string): boolean {
   const code = value.charCodeAt(VERSION_0_LENGTH - 1)
@@ -42,18 +44,19 @@ export function isMarkedSampled(value: string): boolean {
 }
 
 /**
- * The `traceparent` for requests that a recorded span causes. It keeps the flags of the one that it
- * replaces in the same trace: `random` describes the trace id (Trace Context Level 2).
+ * Formats the `traceparent` for requests made by a sampled span. If it replaces a header from the
+ * same trace, that header's flags are kept, because the `random` flag describes the trace id (Trace
+ * Context Level 2).
  */
 export function formatTraceparent({ traceId, spanId }: SpanContext, replaced = ''): string {
   const isSameTrace = replaced !== '' && parseTraceparent(replaced)?.traceId === traceId
   const given = isSameTrace ? Number.parseInt(replaced.slice(FLAGS_AT, VERSION_0_LENGTH), 16) : 0
-  // Further flags of a later version would mean nothing in version 00.
+  // Other flags from a later version have no meaning in version 00.
   const flags = (replaced.startsWith('00') ? given : given & RANDOM) | SAMPLED
   return `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`
 }
 
-/** The span that a request names as its cause. Two of them count as none. */
+/** Returns a request's parent span. Duplicate `traceparent` headers are treated as absent. */
 export function traceParentOf(fields: Readonly<Fields>): TraceParent | undefined {
   const value = fieldValue(fields, 'traceparent')
   if (value === undefined || fieldCount(fields, 'traceparent') > 1) return undefined
@@ -61,8 +64,8 @@ export function traceParentOf(fields: Readonly<Fields>): TraceParent | undefined
 }
 
 /**
- * A request head, in text, that names `context` as the cause. `tracestate` belongs to a trace: it
- * goes on with the same one only.
+ * Returns the raw request head with `context` as its parent span. `tracestate` is specific to a
+ * trace, so it is kept only if the trace continues.
  */
 export function withTraceparent(head: string, context: SpanContext, isSameTrace: boolean): string {
   const stale = isSameTrace ? /\r\ntraceparent:[^\r]*/gi : /\r\ntrace(?:parent|state):[^\r]*/gi
@@ -70,7 +73,7 @@ export function withTraceparent(head: string, context: SpanContext, isSameTrace:
   return withField(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
 }
 
-/** A request head, or its beginning, with one more field after the request line. */
+/** Inserts a header after the request line of a raw, possibly partial, request head. */
 export function withField(head: string, name: string, value: string): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return `${head.slice(0, lineEnd)}${name}: ${value}\r\n${head.slice(lineEnd)}`

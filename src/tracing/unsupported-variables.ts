@@ -9,14 +9,17 @@ import {
 } from './environment.ts'
 import { parseHeaders, type TracingConfig } from './settings.ts'
 
-/** The values that Piko supports for a variable, as a test and in words. */
+/** The values that Piko supports for a variable, as a predicate and a description. */
 type Rule = readonly [isSupported: (value: string) => boolean, supported: string]
 
 const ANY: Rule = [() => true, '']
-const COUNT: Rule = [(value) => countOf(value) !== undefined, 'a whole number above 0']
+const COUNT: Rule = [(value) => countOf(value) !== undefined, 'a positive integer']
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
 
-/** By the name after `OTEL_`; the exporter's variables also exist with `TRACES_`. */
+/**
+ * Keyed by variable name without the `OTEL_` prefix. Exporter variables also have a `TRACES_`
+ * variant.
+ */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['SDK_DISABLED', oneOf('true', 'false')],
   ['SERVICE_NAME', ANY],
@@ -42,12 +45,12 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 
 const UNKNOWN: Rule = [() => false, 'none: Piko does not read it']
 
-/** Variables for signals that Piko does not send, and for programs in other languages. */
+/** Matches variables for signals that Piko does not export, or for other languages' SDKs. */
 const FOR_OTHERS = /_(?:METRICS?|LOGS|LOGRECORD|BLRP|DOTNET|GO|JAVA|JAVAAGENT|PHP|PYTHON|RUBY)_/
 
 /**
- * Warns of each `OTEL_*` variable whose value Piko ignores, if the program is meant to send spans.
- * No value is logged: some hold secrets.
+ * Logs a warning for each `OTEL_*` variable whose value Piko ignores, provided that tracing is
+ * configured. Values are never logged, because some contain secrets.
  */
 export function warnOfUnsupportedVariables(
   config: Pick<TracingConfig, 'endpoint'>,

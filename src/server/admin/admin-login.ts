@@ -3,36 +3,39 @@ import type { Identity } from '../../auth/port-gate.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 
-/** Tells the dashboard how to sign in. It needs no token. */
+/** Path of the document that tells the dashboard how to sign in. Requires no token. */
 export const SIGN_IN_PATH = '/ui/sign-in.json'
 
 export interface SignInDocument {
   readonly takes_tokens: boolean
-  /** Missing without `admin.login`. */
+  /** Omitted if `admin.login` is not configured. */
   readonly login?: LoginDocument | undefined
 }
 
 export interface LoginDocument {
-  /** Begins a login. The parameter `page` is the dashboard's page to return to. */
+  /** Starts the login flow. The `page` query parameter is the dashboard page to return to. */
   readonly login_url: string
   readonly logout_url: string
-  /** The email or subject of the request's session; missing without one. */
+  /** Email or subject of the signed-in user. Omitted if the request has no session. */
   readonly user?: string | undefined
 }
 
-/** A request with a session that permits it. */
+/** The result of authorizing a request by its login session. */
 export interface LoggedIn {
   readonly identity: Identity
   readonly responseFields: Readonly<Record<string, string>>
-  /** Whether the session is over by now. A response that still runs counts as a use of it. */
+  /**
+   * Returns whether the session has ended. A response that is still streaming counts as session
+   * activity.
+   */
   readonly hasEnded: () => boolean
 }
 
-/** The way in which a feature admits browsers to the admin port, beside tokens. */
+/** Browser login for the admin port, provided by a feature as an alternative to tokens. */
 export interface AdminLogin {
-  /** Replies to the paths of the login itself. */
+  /** Serves the login flow's own routes. Returns undefined for any other path. */
   ownPath(request: LocalRequest, url: URL): LocalReply | Promise<LocalReply> | undefined
-  /** Undefined: the request has no session. */
+  /** Authorizes a request by its session. Returns undefined if the request has no session. */
   admit(request: LocalRequest, scope: AdminScope): LoggedIn | LocalReply | undefined
   describe(request: LocalRequest): LoginDocument
 }

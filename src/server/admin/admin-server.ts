@@ -33,32 +33,34 @@ export interface AdminServerOptions {
   readonly operations: readonly BoundOperation[]
   readonly metrics: Metrics
   readonly logger: Logger
-  /** The port speaks TLS. */
+  /** Set if the port serves TLS. */
   readonly security?: PortSecurity | undefined
-  /** For admin ports of other nodes that speak TLS. */
+  /** Client TLS settings for forwarding to other nodes' admin ports. */
   readonly forwardTls: () => ClientTls
   readonly gate: AdminGate
-  /** With it the port is never open, also if the gate has no keys. */
+  /** If set, the port always requires authentication, even if the gate has no keys. */
   readonly login?: AdminLogin | undefined
-  /** Whether a Host field has a name of this port. */
+  /** Returns whether a Host header value is an allowed host name for this port. */
   readonly isOwnHost: (host: string) => boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
-  /** Whether the node hears no other node although they live: then it is not ready. */
+  /** Whether the node receives no gossip although its peers are alive, which makes it not ready. */
   readonly isIsolated: () => boolean
-  /** Whether /metrics needs no token. */
+  /** Whether /metrics is served without a token. */
   readonly openMetrics: boolean
-  /** The files of the dashboard; undefined where the port has none. */
+  /** The dashboard's static files, or undefined if the dashboard is disabled. */
   readonly dashboard: StaticPages | undefined
-  /** Applies the limits of the port to its connections. */
+  /** Enforces the port's connection limits. */
   readonly guard: Guard
-  /** The load balancers of the proxy port, as they are now. */
+  /** Returns the proxy port's current load balancer settings. */
   readonly balancers: () => Balancers
 }
 
 interface Guard extends ConnectionGuard {
   attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
-  /** Closes the connection if its address has sent too many bad tokens; whether it did. */
+  /**
+   * Closes the connection if its client IP has sent too many bad tokens. Returns true if it did.
+   */
   cutsOff(socket: Socket, reply: object): boolean
 }
 
@@ -67,26 +69,27 @@ const NOT_ALLOWED = localReply(405)
 const MISDIRECTED = requestError(421, 'the request is for another node')
 const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
-/** How long a head, and a body, may take to arrive. */
+/** Timeout for reading the request head, and separately the body. */
 const REQUEST_MS = 10_000
 
-/** Characters of a refused name that the response repeats. */
+/** Maximum number of characters of a rejected host name to echo in the response. */
 const HOST_SHOWN_MAX = 100
 
-/** Completes a path to a URL that can be parsed. */
+/** Placeholder base for parsing a request path as a URL. */
 const BASE = 'http://admin'
 
 /**
- * The admin port: health, readiness, metrics, status, the API and the dashboard.
+ * The admin port's HTTP server. Serves health and readiness probes, metrics, status pages, the API
+ * and the dashboard.
  *
- *     request ─▶ own host? ─▶ dashboard ─▶ session or token? ─▶ API ─▶ ?forward ─▶ probes, status
- *        └─ /health, /ready, and /metrics if it is open ───────────────────────────▶┘
+ *     request ─▶ host check ─▶ dashboard ─▶ session or token ─▶ API ─▶ ?forward ─▶ probes, status
+ *        └─ /health, /ready, and /metrics if admin.open_metrics is set ───────────▶┘
  */
 export class AdminServer {
   private readonly options: AdminServerOptions
   private readonly api: Api
   private readonly server: LocalServer
-  /** Paths that need no token. */
+  /** Paths served without authentication. */
   private readonly openPaths: ReadonlySet<string>
   private state: 'starting' | 'ready' | 'draining' = 'starting'
 
@@ -107,10 +110,10 @@ export class AdminServer {
       },
       handler: { respond: async (request) => this.respond(request) },
     })
-    metrics.gauge('piko_node_ready', 'Whether the node takes requests: 1, else 0.', () =>
+    metrics.gauge('piko_node_ready', '1 if the node is ready to accept requests, otherwise 0.', () =>
       Number(this.isReady),
     )
-    metrics.gauge('piko_node_draining', 'Whether the node is stopping: 1, else 0.', () =>
+    metrics.gauge('piko_node_draining', '1 if the node is draining, otherwise 0.', () =>
       Number(this.state === 'draining'),
     )
   }
@@ -119,12 +122,12 @@ export class AdminServer {
     return this.server.listen(address)
   }
 
-  /** The node takes requests: load balancers may send some. */
+  /** Marks the node as ready, so that load balancers start sending it requests. */
   ready(): void {
     this.state = 'ready'
   }
 
-  /** The node stops: load balancers look elsewhere. */
+  /** Marks the node as draining, so that load balancers stop sending it requests. */
   draining(): void {
     this.state = 'draining'
   }
@@ -148,7 +151,7 @@ export class AdminServer {
     const wrongPort = wrongPortResponse('admin', url.pathname)
     if (wrongPort !== undefined) return wrongPort
     if (isForOther(request, this.options.nodeId)) return MISDIRECTED
-    // A probe never asks for another node, so that a forwarded request needs a token.
+    // Probes never use `?forward`, so a forwarded request always requires authentication.
     const isProbe = !url.searchParams.has('forward') && this.openPaths.has(url.pathname)
     if (isProbe) return this.page(request, url)
     const { host = '' } = request.headers
@@ -174,14 +177,15 @@ export class AdminServer {
 
   private async serve(request: LocalRequest, url: URL, identity: Identity): Promise<Reply> {
     const nodeId = url.searchParams.get('forward')
-    // Before `forward`: each node answers for the whole cluster.
+    // The API ignores `?forward`, because every node answers for the whole cluster.
     if (Api.owns(url.pathname)) return this.api.handle({ request, url, identity })
     return nodeId === null ? this.page(request, url) : this.forward(request, url, nodeId)
   }
 
   /**
-   * The files of the dashboard are the same on every node and need no token: the page gets its data
-   * from the API, with the token that the operator gives it. `/` leads there in browsers only.
+   * Serves the dashboard's static files. They are identical on every node and need no token, since
+   * the page loads its data from the API with a token that the operator enters. `/` redirects to
+   * the dashboard for browsers only.
    */
   private dashboardFile(request: LocalRequest, path: string): Reply | undefined {
     const { dashboard } = this.options
@@ -202,7 +206,7 @@ export class AdminServer {
     const { status, forwardTls, logger } = this.options
     const port = status.cluster.adminPort(nodeId)
     if (port === undefined) return NOT_FOUND
-    // The other node responds itself, so that no request travels in a circle.
+    // Strip the parameter so that the target node answers directly and requests cannot loop.
     url.searchParams.delete('forward')
     const tls = port.tls ? forwardTls() : undefined
     const path = `${url.pathname}${url.search}`
@@ -221,10 +225,13 @@ export class AdminServer {
   }
 }
 
-/** How often a stream is checked for the end of its reader's access. */
+/** How often to check whether the client of a streaming response has lost access. */
 const REVIEW_MS = 1_000
 
-/** Streams of events and requests last for days, so they end with the access of their reader. */
+/**
+ * Closes a streaming response once `hasEnded` returns true. Event and request streams can stay open
+ * for days and must not outlive the client's access.
+ */
 function endedWhen(hasEnded: () => boolean, reply: Reply): Reply {
   if (!('stream' in reply) || reply.stream.destroyed) return reply
   const { stream } = reply
@@ -240,7 +247,10 @@ function foreignHostResponse(host: string): Reply {
   return requestError(403, error)
 }
 
-/** An advertised address can lead to the wrong node: a loopback address leads to the sender. */
+/**
+ * Returns whether a forwarded request was meant for a different node. An advertised address can
+ * point to the wrong node: a loopback address, for example, points back to the sender.
+ */
 function isForOther({ rawHeaders }: LocalRequest, nodeId: string): boolean {
   const wanted = fieldValue(rawHeaders, FOR_NODE_FIELD)
   return wanted !== undefined && wanted !== encodeURIComponent(nodeId)
@@ -250,23 +260,23 @@ function isRead({ method }: LocalRequest): boolean {
   return method === 'GET' || method === 'HEAD'
 }
 
-/** How long the other node may take for its head, and pause in its body. */
+/** Timeout for the target node's response head, and idle timeout for its body. */
 const TIMEOUT_MS = 15_000
 
-/** The other node verifies the client's token or session as well. */
+/** Credentials are forwarded because the target node also verifies the token or session. */
 const REQUEST_FIELDS = ['authorization', TOKEN_FIELD, 'cookie']
 const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
 
-/** The admin port of another node, and the path to ask it for. */
+/** Another node's admin port and the path to request from it. */
 interface ForwardTarget {
   readonly nodeId: string
   readonly address: string
-  /** Undefined for a port without TLS. */
+  /** Undefined if the port does not use TLS. */
   readonly tls: ClientTls | undefined
   readonly path: string
 }
 
-/** Forwards a request to the admin port of another node, without its body. */
+/** Forwards a request to another node's admin port. The request body is not forwarded. */
 async function forwardToNode(
   request: LocalRequest,
   { nodeId, address, tls, path }: ForwardTarget,

@@ -4,16 +4,16 @@ import { peerAddress, setPeer } from '../../net/socket/peer-address.ts'
 import { readProxiedClient } from '../../net/socket/proxied-client.ts'
 import { isLoopback } from '../../std/host-port.ts'
 
-/** The settings of the proxy port about its load balancers. */
+/** The proxy port's load balancer settings. */
 export interface Balancers {
   readonly proxyProtocol: boolean
   readonly trustedProxies: readonly string[]
 }
 
 /**
- * Takes a header of the PROXY protocol from the load balancers of the proxy port, which send one
- * with their health checks too. It is optional: probes and other nodes come from the same networks
- * without one.
+ * Returns a resolver that reads an optional PROXY protocol header from the proxy port's load
+ * balancers, which also send one with their health checks. The header is optional because probes
+ * and other nodes connect from the same CIDR ranges without one.
  */
 export function balancerHeaders(balancers: () => Balancers, timeoutMs: number): Introduction {
   const trusted = new NetworkSet([])
@@ -27,7 +27,7 @@ export function balancerHeaders(balancers: () => Balancers, timeoutMs: number): 
     readProxiedClient(socket, {
       timeoutMs,
       done: () => {
-        // The balancer's loopback is not that of this machine.
+        // A loopback address in the header refers to the load balancer's machine, not this one.
         if (isLoopback(peerAddress(socket))) setPeer(socket, peer)
         next(peerAddress(socket) !== peer.host)
       },

@@ -13,47 +13,48 @@ export const adminSection = section(
       ifEmpty: 'deliberate',
       basic: true,
       default: ':8002',
-      help: 'Address of health, readiness, metrics and status.',
+      help: 'Address to listen on for health and readiness probes, metrics and status.',
     }),
     advertiseAddr: address({
       ifEmpty: 'harmless',
-      help: 'Address that other nodes forward status requests to. Inferred when empty.',
+      help: 'Address that other nodes use to forward status requests to this node. Inferred if empty.',
     }),
     tls: serverTlsSection(clientTlsSection('the admin ports of other nodes')),
     auth: authSection,
     login: adminLoginSection,
     ui: flag({
       default: true,
-      help: 'Whether the port has the dashboard, at /ui/.',
+      help: 'Whether to serve the dashboard at /ui/.',
     }),
     openMetrics: flag({
       help:
-        'Whether /metrics needs no token and is served under every host name, as /health and ' +
-        '/ready always are.',
+        'Whether to serve /metrics without a token and for any host name, like /health and ' +
+          '/ready.',
     }),
     rememberGoneMs: duration({
       default: '24h',
       help:
-        'How long the API shows endpoints that have no tunnel any more, and such agents unless ' +
-        'they are enrolled. At most 20000 of each.',
+        'How long the API keeps listing endpoints and agents that no longer have a tunnel. ' +
+          'Does not apply to enrolled agents. At most 20000 of each are kept.',
     }),
     inspector: section(
       {
         bodies: flag({
           help:
-            'Whether captures of requests contain the first 4 KiB of bodies, which may hold ' +
-            'secrets and personal data. They are for callers that may read requests.',
+            'Whether request captures include the first 4 KiB of each body. Bodies may ' +
+              'contain secrets and personal data, and are visible to any caller allowed to ' +
+              'read requests.',
         }),
       },
-      { help: 'What operators see of requests.' },
+      { help: 'Request inspector settings.' },
     ),
     hosts: hostNames({
       help:
-        'Further host names of the port; .example.com stands for every name below it, * for ' +
-        'every name. Without keys the port refuses requests for other names, since a web page ' +
-        'can make its own name resolve to the port. Always accepted are the name of the host, ' +
-        'localhost, addresses, names without a dot, and names that end in .svc, .cluster.local ' +
-        'or .internal.',
+        'Additional host names allowed in the Host header. .example.com matches all ' +
+          'subdomains, and * matches any name. Without authentication, the port rejects other ' +
+          "names to prevent DNS rebinding. Always allowed: the machine's host name, localhost, " +
+          'IP addresses, names without a dot, and names ending in .svc, .cluster.local or ' +
+          '.internal.',
     }),
     limits: section(
       {
@@ -62,12 +63,14 @@ export const adminSection = section(
           default: '10s',
           reload: true,
           help:
-            'How long an address gets no response after it sent more than 100 bad tokens within ' +
-            'a second; up to eight times as long if it continues. 0 turns it off.',
+            'How long to ban a client IP that sends more than 100 bad tokens within one ' +
+              'second. A banned client gets no response, and the ban grows up to eightfold if ' +
+              'the flood continues. 0 disables bans.',
         }),
       },
-      { help: 'Limits for the clients of the port.' },
+      { help: 'Limits for clients of the admin port.' },
     ),
   },
-  { help: 'The port for operators. Keep it private: it shows endpoints and addresses.' },
+  { help: 'The admin port, used by operators. Keep it private, since it exposes endpoints and ' +
+    'addresses.' },
 )

@@ -1,85 +1,97 @@
 import type { ProblemReport } from '../problems/problem-list.ts'
 
-/** The values that the admin port shows, ready for JSON. */
+/** Provides the JSON-serializable data for the admin port's status pages. */
 export interface StatusSource {
-  /** This node's version, clock and protection. */
+  /** Returns this node's version, clock and security settings. */
   nodeReport(): NodeReport | Promise<NodeReport>
-  /** Asks a node at its gossip port; undefined if it does not answer there. */
+  /** Queries a node over its gossip port. Resolves to undefined if the node does not respond. */
   viewOf(id: string): Promise<NodeView | undefined>
-  /** Upstreams connected to this node, by endpoint. */
+  /** Returns the number of upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
-  /** Upstreams by endpoint, with the details of each upstream. */
+  /** Returns the details of each upstream, by endpoint. */
   upstreamDetails(): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>>
   readonly cluster: {
     nodes(): readonly object[]
-    /** `local` is this node; undefined for an unknown id. */
+    /** Returns undefined for an unknown id. The id `local` refers to this node. */
     node(id: string): object | undefined
     gossipNodes(): readonly object[]
     gossipNode(id: string): object | undefined
-    /** The address of a known node's admin port. */
+    /** Returns the admin address of a node, or undefined if it is unknown. */
     adminPort(id: string): { readonly address: string; readonly tls: boolean } | undefined
   }
 }
 
-/** The facts that `piko server doctor` compares between nodes. None is secret. */
+/** The information that `piko server doctor` compares across nodes. Contains no secrets. */
 export interface NodeReport {
   readonly version: string
-  /** The node's clock (RFC 3339). */
+  /** The node's current time (RFC 3339). */
   readonly time: string
-  /** Ports that ask other hosts for no key, with what to do about each. */
+  /** Ports that remote hosts can use without authentication, each with advice on securing it. */
   readonly open_ports: readonly { readonly port: string; readonly text: string }[]
-  /** Ports that take tokens from other hosts without TLS. Nodes of 0.2.0 do not report them. */
+  /** Ports that accept tokens from remote hosts without TLS. Not reported by version 0.2.0. */
   readonly plain_token_ports?: readonly string[] | undefined
-  /** Networks of its agents that anyone can connect into. Nodes of 0.2.0 have none. */
+  /** Agent networks that anyone can connect into. Version 0.2.0 has no networks. */
   readonly open_networks?: readonly string[] | undefined
-  /** Rules that admit more than they seem to. Nodes before 0.4.0 do not report them. */
+  /** Warnings about access rules that allow more than they appear to. Reported since 0.4.0. */
   readonly rule_warnings?: readonly string[] | undefined
-  /** What is wrong with the node now. Nodes before 0.4.0 do not report it. */
+  /** The node's current problems. Reported since 0.4.0. */
   readonly problems?: readonly ProblemReport[] | undefined
-  /** The lengths of the HMAC keys, by the setting that has them. */
+  /** The length of each HMAC key, along with the setting that configures it. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
-  /** Those in files; `file` is the path of one of `certs`. `problems` covers all certificates. */
+  /**
+   * Certificates loaded from files. `file` is the path of an entry in `certs`. `problems`, in
+   * contrast, covers all certificates.
+   */
   readonly certificates: readonly {
     readonly port: string
     readonly file?: string | undefined
     readonly expires: string
   }[]
-  /** Whether the node saves the shared records. Nodes of 0.2.0 do not report it. */
+  /** Whether the node persists the shared records. Not reported by version 0.2.0. */
   readonly durable?: boolean | undefined
 }
 
-/** What a node says of itself and of the others: its `/status/node` and `/status/cluster/nodes`. */
+/** A node's view of itself and its peers: its `/status/node` and `/status/cluster/nodes`. */
 export interface NodeView {
   readonly report: NodeReport
   readonly nodes: readonly object[]
 }
 
-/** An upstream as the status API shows it. */
+/** An upstream as listed by the status API. */
 export interface UpstreamDetail {
   readonly remote_addr: string
-  /** The affinity of its endpoint. */
+  /** The session affinity of the upstream's endpoint. */
   readonly affinity: string
-  /** Its part of the endpoint's requests to this node, 0 to 1 (balancing/upstream-shares.ts). */
+  /**
+   * The fraction (0 to 1) of the endpoint's requests on this node that go to this upstream. See
+   * balancing/upstream-shares.ts.
+   */
   readonly share: number
 }
 
-/** JSON of `value`, with maps as objects. A map can hold any endpoint id, `__proto__` too. */
+/**
+ * Serializes `value` to JSON, writing maps as objects. Maps are used because an endpoint id can be
+ * any string, including `__proto__`.
+ */
 export function statusJson(value: unknown): string {
   return JSON.stringify(value, (_key, nested: unknown) =>
     nested instanceof Map ? Object.fromEntries(nested) : nested,
   )
 }
 
-/** Creates the value of a status page, or a promise; undefined when the item does not exist. */
+/**
+ * Returns the data for a status page (possibly as a promise), or undefined if the item does not
+ * exist.
+ */
 type StatusPage = (status: StatusSource, asked: Asked) => unknown
 
 interface Asked {
   readonly id: string
-  /** `?verbose` asks for more than the Go Piko shows. */
+  /** Set by `?verbose`, which adds details that the Go implementation of Piko does not return. */
   readonly verbose: boolean
 }
 
-/** The paths of the pages; a group is an id. */
+/** Status page routes. A capture group, if present, is the node id. */
 const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
   [
     /^\/status\/upstream\/endpoints$/,
@@ -93,7 +105,7 @@ const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
   [/^\/status\/gossip\/nodes\/([^/]+)$/, ({ cluster }, { id }) => cluster.gossipNode(id)],
 ]
 
-/** The value of the status page at `url`; undefined when there is none. */
+/** Returns the data for the status page at `url`, or undefined if there is no such page. */
 export function statusPage(status: StatusSource, url: URL): unknown {
   for (const [pattern, page] of PAGES) {
     const match = pattern.exec(url.pathname)
@@ -103,7 +115,7 @@ export function statusPage(status: StatusSource, url: URL): unknown {
   return undefined
 }
 
-/** Undefined when the percent-encoding is malformed. */
+/** Returns undefined if the percent-encoding is malformed. */
 function decodeSegment(segment: string): string | undefined {
   try {
     return decodeURIComponent(segment)

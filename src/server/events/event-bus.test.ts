@@ -3,7 +3,7 @@ import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { EventBus, eventId } from './event-bus.ts'
 import type { PikoEvent } from './event.ts'
 
-test('EventBus: hands each event to the subscribers of that moment', () => {
+test('EventBus: delivers each event to the current subscribers', () => {
   const bus = new EventBus('n1')
   const heard: PikoEvent[] = []
   const stop = bus.subscribe((event) => heard.push(event))
@@ -14,7 +14,7 @@ test('EventBus: hands each event to the subscribers of that moment', () => {
   expect(event).toMatchObject({ nodeId: 'n1', subject: 'jti-1', tenantId: '', data: { by: 'ops' } })
 })
 
-test('EventBus: an event has an id of its own, unless its source gives one', () => {
+test('EventBus: generates a unique id for an event unless one is provided', () => {
   const bus = new EventBus('n1')
   const ids = [1, 2].map(() => bus.emit({ type: 'limit.exceeded', subject: 'flood' }).id)
   expect(new Set(ids).size).toBe(2)
@@ -23,7 +23,7 @@ test('EventBus: an event has an id of its own, unless its source gives one', () 
   expect(eventId('a', 'b')).not.toBe(eventId('ab'))
 })
 
-test('EventBus: serials grow within a millisecond, and when the clock is set back', () => {
+test('EventBus: serials increase within a millisecond and after the clock is set back', () => {
   const times = [0, 7, 7, 3, 8]
   const bus = new EventBus('n1', { ...SYSTEM_TIMERS, dateMs: () => times.shift() as number })
   const serials = [1, 2, 3, 4].map(() => bus.emit({ type: 'node.left', subject: 'n2' }).serial)

@@ -6,20 +6,20 @@ export type EventHandler = (event: PikoEvent) => void
 
 const ID_CHARACTERS = 22
 
-/** The id of an event: the same for the same `parts`, on every node. */
+/** Derives a deterministic event id. The same `parts` give the same id on every node. */
 export function eventId(...parts: readonly string[]): string {
   const hash = createHash('sha256').update(JSON.stringify(parts)).digest('base64url')
   return `evt_${hash.slice(0, ID_CHARACTERS)}`
 }
 
 /**
- * The events of this node, from the parts that report them to the parts that show or send them.
- * Both happen within the same call; a handler must not throw.
+ * In-process publish/subscribe for this node's events. Delivery is synchronous, and handlers must
+ * not throw.
  */
 export class EventBus {
   readonly nodeId: string
   private readonly handlers = new Set<EventHandler>()
-  /** Distinguishes the events of this process from those of earlier ones with its node id. */
+  /** Keeps event ids distinct from those of earlier processes with the same node id. */
   private readonly startedMs: number
   private readonly timers: Timers
   private count = 0
@@ -48,12 +48,12 @@ export class EventBus {
     return event
   }
 
-  /** Hands an event, also one of another node, to the handlers. */
+  /** Delivers a local or remote event to all subscribers. */
   deliver(event: PikoEvent): void {
     for (const handler of this.handlers) handler(event)
   }
 
-  /** The returned call ends the subscription. */
+  /** Adds a handler and returns a function that unsubscribes it. */
   subscribe(handler: EventHandler): () => void {
     this.handlers.add(handler)
     return () => this.handlers.delete(handler)

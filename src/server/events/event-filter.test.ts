@@ -3,7 +3,7 @@ import { EVENT_PATTERNS, isWanted } from './event-filter.ts'
 
 const OFFLINE = { type: 'endpoint.offline', tenantId: 'acme' } as const
 
-test('isWanted: a filter names types, groups of types, and tenants', () => {
+test('isWanted: filters by event type, wildcard and tenant', () => {
   const filters = [
     {},
     { events: ['endpoint.offline'] },
@@ -22,7 +22,7 @@ test('isWanted: a filter names types, groups of types, and tenants', () => {
   ])
 })
 
-test('EVENT_PATTERNS: each type, and one group for each first word', () => {
+test('EVENT_PATTERNS: contains every type, plus one wildcard per prefix', () => {
   expect(EVENT_PATTERNS).toContain('limit.exceeded')
   expect(EVENT_PATTERNS.filter((pattern) => pattern.startsWith('node.'))).toEqual([
     'node.joined',

@@ -4,18 +4,18 @@ const TYPES = Object.keys(EVENT_TYPES) as [EventType, ...EventType[]]
 
 type Group<Type extends string> = Type extends `${infer Name}.${string}` ? `${Name}.*` : never
 
-/** A type of event, or all types with the same first word: `endpoint.*`. */
+/** An event type, or a wildcard for all types with the same prefix, such as `endpoint.*`. */
 export type EventPattern = EventType | Group<EventType>
 
-/** Every pattern that matches an event. */
+/** All valid event patterns. */
 export const EVENT_PATTERNS: readonly [EventPattern, ...EventPattern[]] = [
   ...TYPES,
   ...new Set(TYPES.map(groupOf)),
 ]
 
-/** Restricts events; an empty or missing list restricts nothing. */
+/** Selects events. An empty or omitted list matches everything. */
 export interface EventFilter {
-  /** Types and groups. */
+  /** Event types and wildcard patterns. */
   readonly events?: readonly string[] | undefined
   readonly tenants?: readonly string[] | undefined
 }

@@ -1,88 +1,91 @@
 import { shaped } from '../../std/shape.ts'
 
 /**
- * Every type of event with its meaning. The name of a type never changes its meaning: receivers of
- * webhooks depend on it.
+ * All event types and their descriptions. The meaning of a type must never change, because webhook
+ * receivers depend on it.
  */
 export const EVENT_TYPES = {
   'node.joined': 'A node joined the cluster.',
-  'node.unreachable': 'A node does not answer the others: it crashed, or the network is cut.',
-  'node.returned': 'A node that was unreachable answers again, or takes tunnels again.',
-  'node.draining': 'A node was told to stop, and sends its agents to other nodes.',
-  'node.uninformed': 'A node began to serve without the records of the cluster.',
-  'node.left': 'A node stopped in order.',
-  'problem.raised': 'A node has a problem that an operator has to mend.',
-  'problem.cleared': 'A problem of a node is over.',
-  'endpoint.online': 'An endpoint has an agent: requests for it are served.',
+  'node.unreachable': 'A node stopped responding to its peers, because of a crash or a network partition.',
+  'node.returned': 'An unreachable node is responding again, or a drained node is accepting tunnels again.',
+  'node.draining': 'A node was asked to stop and is moving its agents to other nodes.',
+  'node.uninformed': "A node started serving before it had synced the cluster's records.",
+  'node.left': 'A node shut down gracefully.',
+  'problem.raised': "A node has a problem that needs an operator's attention.",
+  'problem.cleared': 'A problem on a node was resolved.',
+  'endpoint.online': 'An endpoint has a connected agent and is serving requests.',
   'endpoint.offline': 'An endpoint has had no agent on any node for `events.settle`.',
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
-  'agent.enrolled': 'An agent enrolled with a join key. It may wait for approval.',
-  'agent.reenrolled': 'A re-imaged device took the name of an enrolled agent, with a new key pair.',
-  'agent.waiting': 'A re-imaged or forgotten agent began to wait for approval.',
+  'agent.enrolled': 'An agent enrolled with a join key. It may still be pending approval.',
+  'agent.reenrolled': 'A re-imaged device took over the name of an enrolled agent, using a new key pair.',
+  'agent.waiting': 'A re-imaged or forgotten agent is now pending approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
   'port.opened': 'An operator opened a TCP port for an endpoint.',
-  'port.closed': 'A TCP port of an endpoint ended: by an operator, its time or its tenant.',
+  'port.closed': "An endpoint's TCP port was closed: by an operator, on expiry, or along with its tenant.",
   'certificate.expiring':
-    'The certificate of a port or of a host name expires within 14 days, 7 days or a day.',
-  'certificate.issued': 'A host name got an automatic certificate: its first one, or a renewal.',
-  'certificate.failed': 'An order of an automatic certificate failed, and will be repeated.',
-  'config.reloaded': 'A node took over a changed configuration.',
-  'config.rejected': 'A node keeps its configuration, because the changed one has mistakes.',
-  'limit.exceeded': 'A node refused or ended something because of a limit.',
+    'The certificate for a port or host name expires within 14 days, 7 days or 1 day.',
+  'certificate.issued': 'An automatic certificate was issued or renewed for a host name.',
+  'certificate.failed': 'An order for an automatic certificate failed and will be retried.',
+  'config.reloaded': 'A node reloaded its configuration.',
+  'config.rejected': 'A node rejected an invalid configuration and kept the previous one.',
+  'limit.exceeded': 'A node rejected or closed something because a limit was exceeded.',
   'token.revoked': 'A token was revoked.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type EventType = keyof typeof EVENT_TYPES
 
-/** The facts of an event beside its subject; written as JSON. */
+/** Event details beyond the subject. Serialized as JSON. */
 export type EventData = Readonly<Record<string, unknown>>
 
-/** A change that operators want to hear of. */
+/** A state change that operators can be notified of. */
 export interface PikoEvent {
-  /** Identifies the change. A receiver that gets an event twice recognises it by this id. */
+  /** Identifies the change, so that receivers can deduplicate events. */
   readonly id: string
   readonly type: EventType
-  /** When it happened, in milliseconds since 1970. */
+  /** When the event occurred (Unix time in ms). */
   readonly timeMs: number
   /**
-   * The thing that changed: the id of a node or an endpoint (also of tunnels), a port, a host name,
-   * a limit or a token. Events of one subject are delivered in order.
+   * What changed: a node id, an endpoint id (also used for tunnel events), a port, a host name, a
+   * limit or a token. Events with the same subject are delivered in order.
    */
   readonly subject: string
-  /** '' outside of tenants. */
+  /** Empty if the event does not belong to a tenant. */
   readonly tenantId: string
-  /** The node that reports the event. */
+  /** The node that reported the event. */
   readonly nodeId: string
-  /** Grows with each event of that node, about a thousand times `timeMs`. Missing in 0.2.0. */
+  /** Per-node sequence number, roughly `timeMs` × 1000. Not set by version 0.2.0. */
   readonly serial?: number | undefined
   readonly data: EventData
 }
 
-/** An event as its source reports it. */
+/** The input to `EventBus.emit`. */
 export interface NewEvent {
   readonly type: EventType
   readonly subject: string
   readonly tenantId?: string
   readonly data?: EventData
-  /** Given by sources that other nodes share, so that all of them report the event under one id. */
+  /** Set if several nodes may report the same event, so that they all use the same id. */
   readonly id?: string
 }
 
-/** An event as the API and webhooks show it. */
+/** The JSON form of an event in the API and in webhooks. */
 export interface EventDocument {
   readonly id: string
   readonly type: EventType
-  /** RFC 3339. */
+  /** RFC 3339 timestamp. */
   readonly timestamp: string
   readonly subject: string
-  /** '' outside of tenants. */
+  /** Empty if the event does not belong to a tenant. */
   readonly tenant_id: string
   readonly node_id: string
   readonly data: EventData
 }
 
-/** Orders the events of one node, also within a millisecond and when its clock is set back. */
+/**
+ * Returns a sequence number that orders one node's events, even within the same millisecond or
+ * after the clock is set back.
+ */
 export function serialOf({ serial, timeMs }: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
   return serial ?? timeMs * 1_000
 }
@@ -111,7 +114,10 @@ const parseShape = shaped({
   data: 'object',
 })
 
-/** An event as another node sent it; undefined if malformed or of a type that this build lacks. */
+/**
+ * Parses an event received from another node. Returns undefined if it is malformed or has a type
+ * unknown to this version.
+ */
 export function parseEvent(value: unknown): PikoEvent | undefined {
   const event = parseShape(value)
   return event && Object.hasOwn(EVENT_TYPES, event.type) ? (event as PikoEvent) : undefined

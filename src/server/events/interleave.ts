@@ -1,8 +1,8 @@
 import { serialOf, type PikoEvent } from './event.ts'
 
 /**
- * Joins what a node has heard with what it has missed, by time. Each list keeps its order, which is
- * that of causes even where the clocks of nodes differ.
+ * Merges the events a node received with the events it missed, by timestamp. Each list keeps its
+ * internal order, which is causal even when node clocks are skewed.
  */
 export function interleave<Item>(
   heard: readonly Item[],
@@ -20,7 +20,10 @@ export function interleave<Item>(
   return [...all, ...missed.slice(next)]
 }
 
-/** Sorts the events of each node among the places that they have: only one clock is compared. */
+/**
+ * Sorts each node's events by serial, within the positions that the node's events already occupy.
+ * This never compares the clocks of different nodes.
+ */
 export function inOrderOfNodes<Item>(
   items: readonly Item[],
   eventOf: (item: Item) => PikoEvent,

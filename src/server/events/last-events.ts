@@ -1,10 +1,10 @@
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 
-/** How long a node that stops waits until the others, or the webhooks, have its last events. */
+/** How long a node that is shutting down waits for its final events to reach peers or webhooks. */
 const WAIT_MS = 1_000
 const CHECK_MS = 20
 
-/** Resolves when the last events of a node that stops are sent, or late. */
+/** Waits during shutdown until the node's final events are sent or the timeout expires. */
 export async function lastEventsSent(
   areSent: () => boolean,
   timers = SYSTEM_TIMERS,

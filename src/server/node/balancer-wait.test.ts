@@ -26,21 +26,21 @@ async function waitedMs(usedAgoMs?: number, usedAgainAfterMs = Infinity): Promis
   return endMs - startMs
 }
 
-test('a node with a connection gives load balancers the whole delay', async () => {
+test('waits for the full delay while a connection is open', async () => {
   expect(await waitedMs()).toBe(DELAY_MS)
 })
 
-test('a node that nothing was connected to for as long does not wait', async () => {
+test('does not wait if the node has had no connections for the length of the delay', async () => {
   expect(await waitedMs(DELAY_MS)).toBe(0)
   expect(await waitedMs(DELAY_MS - 1)).toBe(1)
 })
 
-test('the delay counts from the last connection', async () => {
+test('measures the delay from the last connection', async () => {
   expect(await waitedMs(7_000)).toBe(3_000)
   expect(await waitedMs(7_000, 2_500)).toBe(DELAY_MS)
 })
 
-test('without a delay there is no wait', async () => {
+test('does not wait if the delay is zero', async () => {
   await waitForBalancers(0, () => performance.now())
   expect(vi.getTimerCount()).toBe(0)
 })

@@ -1,7 +1,8 @@
 /**
- * Resolves when load balancers have had `delayMs` to notice that the node leaves, or earlier when
- * none can know it: no connection was open at any port for as long. A balancer that notices within
- * the delay checks the node at least so often. `lastUsedMs` is when a port had a connection last.
+ * Waits `delayMs` for load balancers to notice that the node is shutting down. Returns early once
+ * no port has had a connection for `delayMs`, because a load balancer that could notice within the
+ * delay would run health checks at least that often. `lastUsedMs` returns when any port last had an
+ * open connection.
  */
 export async function waitForBalancers(delayMs: number, lastUsedMs: () => number): Promise<void> {
   const endMs = performance.now() + delayMs

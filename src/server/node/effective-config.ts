@@ -7,13 +7,13 @@ import {
 import type { ValueSources } from '../../config/schema/settled-values.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
 
-/** The configuration of a node as it is in force. */
+/** Tracks a node's effective configuration across reloads. */
 export class EffectiveConfig {
   private readonly start: SourcedConfig<typeof serverConfig>
   private last: SourcedConfig<typeof serverConfig>
   loadedAtMs = Date.now()
   private readonly hasWorkers: boolean
-  /** The values with which the node works. */
+  /** The settings currently in effect. */
   inForce: ServerConfig
 
   constructor(
@@ -26,7 +26,7 @@ export class EffectiveConfig {
     this.last = this.start
   }
 
-  /** The values with which the node would work after a reload with `config`. */
+  /** Returns the settings that would be in effect after reloading `config`. */
   after(config: ServerConfig): ServerConfig {
     return settingsInForce(serverConfig, this.start.config, config, this.hasWorkers)
   }
@@ -37,7 +37,7 @@ export class EffectiveConfig {
     this.loadedAtMs = Date.now()
   }
 
-  /** Each setting with its value in force, and where that comes from. */
+  /** Lists each setting with its effective value and the source of that value. */
   rows(): Iterable<SettingRow> {
     return settingRows(serverConfig, this.start, this.last, this.hasWorkers)
   }

@@ -13,16 +13,15 @@ interface WatchedParts {
 }
 
 /**
- * Keeps what follows from the protection of the ports up to date: whether the gossip port is
- * closed, and the warnings in the log. The protection changes with a reload, and with each rule and
- * tenant that is written at run time. Every process has a watch, because workers hold the relay
- * sessions.
+ * Re-evaluates how the ports are protected, closing or opening the gossip port and logging warnings
+ * as needed. Protection can change on a reload, and whenever an access rule or tenant is written at
+ * runtime. Every process runs a monitor, because workers hold the relay sessions.
  */
 export class ExposureWatch {
   private config: ServerConfig
   private readonly parts: WatchedParts
   private logger: Logger | undefined
-  /** The texts of the warnings that hold, once they are logged. */
+  /** The active warnings that have already been logged. */
   private warned: ReadonlySet<string> = new Set()
 
   constructor(config: ServerConfig, parts: WatchedParts) {
@@ -33,7 +32,10 @@ export class ExposureWatch {
     this.review()
   }
 
-  /** The settings in force, with what was made at run time. Reports about ports read only these. */
+  /**
+   * The effective settings plus the rules and tenants created at runtime. All reports on port
+   * exposure are based on this value.
+   */
   get settings(): ServerConfig & PortSettings {
     const { accessRules, tenants } = this.parts
     return { ...this.config, made: { rules: accessRules.made, hasTenants: tenants.hasMade } }
@@ -44,7 +46,7 @@ export class ExposureWatch {
     this.review()
   }
 
-  /** Logs the warnings that hold now, and from now on each new one. */
+  /** Logs the current warnings and enables logging of new ones. */
   report(logger: Logger): void {
     this.logger = logger
     this.review()

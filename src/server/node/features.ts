@@ -46,9 +46,9 @@ import type { ServerConfig } from '../settings.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
 import { httpChallengeReply } from './http-challenge.ts'
 
-/** The features of a node, in the order in which they start and in which the API lists them. */
+/** All features of a node, in startup order. The API lists them in the same order. */
 const FEATURES: readonly Feature[] = [
-  // First: it refuses requests until it has started, and others may take long to start.
+  // Must be first: it rejects requests until it has started, and other features may start slowly.
   backup,
   cluster,
   problems,
@@ -89,28 +89,31 @@ const getOpenApi = operation({
   method: 'GET',
   path: '/openapi.json',
   scope: 'read',
-  summary: 'This document.',
-  response: table('An OpenAPI document (3.1).', { json: {} }),
+  summary: 'Get this OpenAPI document.',
+  response: table('An OpenAPI 3.1 document.', { json: {} }),
   respond: () => openApiDocument(OPERATIONS),
 })
 
 /**
- * Every operation of the API. Routing, the checks of values, `docs/reference/openapi.json` and the
- * table in `docs/reference/api.md` follow from it.
+ * All API operations. Routing, input validation, `docs/reference/openapi.json` and the table in
+ * `docs/reference/api.md` are derived from this list.
  */
 export const OPERATIONS: readonly DescribedOperation[] = [
   ...FEATURES.flatMap(({ operations }) => operations),
   getOpenApi,
 ]
 
-/** The features of one process, as one: each step (see FeatureParts) is that of all. */
+/**
+ * Manages all features of a process. Each lifecycle method calls the matching hook (see
+ * FeatureParts) on every feature.
+ */
 export class Features {
   readonly operations: readonly BoundOperation[]
   readonly adminLogin: AdminLogin | undefined
   readonly endpointLabels: EndpointLabels | undefined
   private readonly all: readonly FeatureParts[]
 
-  /** Builds the features, and plugs them into the process. `primary` is undefined in a worker. */
+  /** Builds the features and registers their hooks. `primary` is undefined in a worker. */
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     const built = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
     this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
@@ -129,7 +132,7 @@ export class Features {
     }
     const challenges = soleHook(this.all, 'challenges')
     node.tls.challenges = challenges
-    // First: the hosts of features need certificates too.
+    // Handle ACME challenges first, because hosts served by features also need certificates.
     if (challenges !== undefined && usesAcme(node.config)) {
       node.ownHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
     }
@@ -151,7 +154,7 @@ export class Features {
     for (const feature of this.all) await feature.load?.()
   }
 
-  /** What is not done in time goes on while the node serves. */
+  /** Waits up to RESTORE_TIMEOUT_MS. Slower restores continue while the node serves traffic. */
   async restore(): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     const late = new Promise((resolve) => (timer = setTimeout(resolve, RESTORE_MS)))

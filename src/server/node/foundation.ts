@@ -16,20 +16,20 @@ import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { NodeTracing } from './node-tracing.ts'
 import { WebPageGuard } from './web-page-guard.ts'
 
-/** The other processes of a node with workers, for the parts of this one (server/workers). */
+/** Gives this process access to the other processes of a node with workers (server/workers). */
 export interface NodeProcesses
   extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'askWorkers'> {
-  /** How many processes serve, if not this one alone. */
+  /** Number of processes that serve traffic. Undefined if this is the only one. */
   readonly count?: number
-  /** The primary process's secret for TLS session tickets. */
+  /** The TLS session ticket secret, shared by the primary process. */
   readonly ticketSecret?: string
-  /** A connection to another worker; undefined for the address of another node. */
+  /** Connects to another worker. Returns undefined if the address belongs to another node. */
   readonly dialWorker?: ((address: string) => Socket | undefined) | undefined
-  /** Takes the calls of a worker to its own node. */
+  /** Handles RPCs that a worker sends to its own node. */
   readonly callPrimary?: NodeCallsOptions['runOwn']
 }
 
-/** The lowest parts of a process, which all ports share: they depend on the configuration alone. */
+/** The base components of a process, shared by all ports. They depend only on the configuration. */
 export class Foundation {
   readonly config: ServerConfig
   readonly logger: Logger
@@ -53,7 +53,8 @@ export class Foundation {
     const { proxy, upstream, admin, cluster } = config
     const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
     const metrics = new Metrics().withProcessMetrics().withLog(logger)
-    // Without a private key in their keys, the cluster's secret alone would open and forge tickets.
+    // Share ticket keys across nodes only if a private key also goes into their derivation.
+    // Otherwise the cluster secret alone would be enough to decrypt and forge session tickets.
     const hasKeyFiles = [proxy, upstream, admin].every(({ tls }) => !tls.acme || tls.cert !== '')
     const sharesTickets = cluster.secret.isSet && hasKeyFiles
     const ticketSecret =
@@ -98,7 +99,7 @@ export class Foundation {
 const ID_CHARACTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
 const ID_LENGTH = 7
 
-/** The id of a node that was given none. */
+/** Generates an id for a node that has none configured. */
 function randomNodeId(): string {
   return Array.from(
     { length: ID_LENGTH },

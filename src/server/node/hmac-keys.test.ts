@@ -36,7 +36,7 @@ async function warningsOf(yaml: string): Promise<string[]> {
 
 const key = (byteLength: number) => `auth: { hmac_secret_key: ${'k'.repeat(byteLength)} }`
 
-test('HMAC keys: each one below 32 bytes is warned about, those of tenants too', async () => {
+test('HMAC keys: warns about each key shorter than 32 bytes, including tenant keys', async () => {
   const warnings = await warningsOf(
     `proxy: { ${key(31)} }\nadmin: { ${key(32)} }\n` +
       `upstream: { ${key(1)}, tenants: [{ id: a, ${key(31)} }, { id: b, ${key(32)} }] }`,
@@ -48,7 +48,7 @@ test('HMAC keys: each one below 32 bytes is warned about, those of tenants too',
   ])
 })
 
-test('HMAC keys: bytes count, not characters', async () => {
+test('HMAC keys: length is measured in bytes, not characters', async () => {
   const umlauts = `proxy: { auth: { hmac_secret_key: ${'ä'.repeat(16)} } }`
   expect(await warningsOf(umlauts)).toEqual([])
 })
@@ -59,7 +59,7 @@ function load(auth: string): () => unknown {
   return () => loadConfig(serverConfig, { file })
 }
 
-test('HMAC keys: min_key_bytes refuses shorter ones, in files too', () => {
+test('HMAC keys: min_key_bytes rejects shorter keys, including keys read from files', () => {
   const short = join(folder(), 'key')
   writeFileSync(short, 'k'.repeat(39))
   const refused = 'config: proxy: auth: hmac secret key has fewer than 40 bytes'
@@ -69,7 +69,7 @@ test('HMAC keys: min_key_bytes refuses shorter ones, in files too', () => {
   expect(load('min_key_bytes: 40')).not.toThrow()
 })
 
-test('HMAC keys: those of a key set are warned about, or refused by min_key_bytes', async () => {
+test('HMAC keys: short keys in a JWKS cause a warning, or are rejected by min_key_bytes', async () => {
   const path = join(folder(), 'jwks.json')
   const keys = [31, 32].map((byteLength) => ({
     kty: 'oct',

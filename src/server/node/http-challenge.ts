@@ -5,9 +5,10 @@ import type { Challenges } from '../certificates/port-tls.ts'
 const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 
 /**
- * The reply to a pending challenge of HTTP-01 (RFC 8555 §8.3). Undefined for all other requests,
- * also for unknown challenges, which may be those of a service. The proxy port replies too, since
- * authorities follow the redirect to https of a load balancer that keeps port 80 for itself.
+ * Returns the response to a pending ACME HTTP-01 challenge (RFC 8555 §8.3). Returns undefined for
+ * any other request, including unknown challenges, which may belong to an upstream service. The
+ * proxy port also answers challenges, because a load balancer may handle port 80 itself and
+ * redirect to HTTPS, and CAs follow that redirect.
  */
 export function httpChallengeReply(
   { host, target }: { readonly host: string; readonly target: string },

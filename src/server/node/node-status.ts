@@ -14,9 +14,9 @@ import {
   ruleWarnings,
 } from './port-exposure.ts'
 
-/** The values of the status pages that describe this node. */
+/** Builds the data for the status pages that describe this node. */
 
-/** The version, clock and protection of this node. */
+/** Returns this node's version, clock and security settings. */
 export function nodeReport(
   settings: PortSettings & Pick<ServerConfig, 'proxy' | 'stateDir' | 'stateUrl'>,
   { authentication, tls, tenants }: Pick<Foundation, 'authentication' | 'tls' | 'tenants'>,
@@ -37,7 +37,10 @@ export function nodeReport(
   }
 }
 
-/** For a node whose admin port only its own machine reaches. The report names its weak points. */
+/**
+ * Fetches the view of a node whose admin port is reachable only from its own machine. Requires the
+ * cluster secret, because the report reveals security weaknesses.
+ */
 export const VIEW_CALL = defineCall<null, NodeView>({
   name: 'node-view',
   parse: noBody,
@@ -45,12 +48,12 @@ export const VIEW_CALL = defineCall<null, NodeView>({
   merge: 'primary',
 })
 
-/** How many upstreams each endpoint of a node has. */
+/** Returns the number of upstreams for each of a node's endpoints. */
 export function endpointCounts({ endpoints }: ClusterNode): ReadonlyMap<string, number> {
   return new Map(Array.from(endpoints, ([routeKey, count]) => [shownName(routeKey), count]))
 }
 
-/** Asks for the endpoints of a node with their upstreams. */
+/** RPC that lists a node's endpoints and their upstreams. */
 const UPSTREAMS_CALL = defineCall<null, readonly (readonly [string, readonly UpstreamDetail[]])[]>({
   name: 'node-upstreams',
   parse: noBody,
@@ -74,8 +77,8 @@ export function upstreamsHandler(
 }
 
 /**
- * Each upstream of each endpoint, with its part of the requests. Each worker of a node has the
- * parts of the requests that its clients send; the node has their average.
+ * Returns the upstreams of each endpoint, with the fraction of requests that each receives. Every
+ * worker reports fractions for its own clients, and the node's values are their average.
  */
 export async function upstreamDetails(
   calls: Calls,

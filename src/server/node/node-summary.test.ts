@@ -15,7 +15,7 @@ function summaryOf(argv: readonly string[]): string {
   return nodeSummary({ nodeId: 'n1', version: '1.2.3', addresses }, config)
 }
 
-test('nodeSummary: open ports are shown as open', () => {
+test('nodeSummary: shows unauthenticated ports as open', () => {
   expect(summaryOf(['--admin.bind-addr', '127.0.0.1:8002'])).toBe(`
 Piko 1.2.3, node n1
 
@@ -29,7 +29,7 @@ Dashboard: http://127.0.0.1:8002/ui/
 `)
 })
 
-test('nodeSummary: keys are shown as what a host needs', () => {
+test('nodeSummary: shows which credentials each authenticated port requires', () => {
   const key = '0123456789abcdef0123456789abcdef'
   const auth = ['--upstream.auth.hmac-secret-key', key]
   expect(summaryOf(auth)).toContain('agents     every host with a token\n')

@@ -3,7 +3,7 @@ import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.t
 import type { PortAccess } from '../features/feature.ts'
 import { bypassesKeys, isOpen, portKeys, type PortSettings, rulesOf } from './port-exposure.ts'
 
-/** The ports of a node, with the programs that connect to them. */
+/** The ports of a node and who connects to each. */
 const PORTS = [
   ['proxy', 'clients'],
   ['upstream', 'agents'],
@@ -27,7 +27,7 @@ export interface NodeIdentity {
 }
 
 /**
- * The summary of a started node for a terminal: its ports, and which hosts may use them.
+ * Formats the terminal summary of a running node, listing its ports and who can access them.
  *
  *     Piko 0.4.0, node n1
  *
@@ -40,7 +40,7 @@ export function nodeSummary(
   settings: SummarySettings,
 ): string {
   const rows = PORTS.map(([port, users]) => {
-    // Without a host, all addresses of the machine are bound.
+    // Show a wildcard address as an empty host, which means all interfaces.
     const { host, port: number } = addresses[port]
     const address = formatHostPort({
       host: EVERY_ADDRESS.test(host) ? '' : host,
@@ -63,7 +63,7 @@ function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): str
   return `${hasTls(admin.tls) ? 'https' : 'http'}://${address}/ui/`
 }
 
-/** Who may use each port; `open` where that is anyone who reaches the machine. */
+/** Describes who can access each port. `open` is true if anyone who can reach the machine can. */
 export function portAccess(settings: PortSettings): PortAccess[] {
   return PORTS.map(([port]) => {
     const { bindAddr } = port === 'gossip' ? settings.cluster.gossip : settings[port]
@@ -72,7 +72,7 @@ export function portAccess(settings: PortSettings): PortAccess[] {
   })
 }
 
-/** Which hosts may use a port, and what they need. */
+/** Describes which hosts can access a port and which credentials they need. */
 function accessTo(port: PortName, host: string, settings: PortSettings): string {
   const isShared = port === 'upstream' && settings.upstream.shareProxyPort === true
   const isLocal = isLoopback(host) && (!isShared || isLoopback(settings.proxy.bindAddr.host))

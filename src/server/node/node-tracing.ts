@@ -9,11 +9,11 @@ import { RequestTracer } from '../routing/request-trace.ts'
 import { hasTls } from '../../net/tls/settings.ts'
 import type { ServerConfig } from '../settings.ts'
 
-/** The tracing of a node that has a collector. */
+/** A node's tracing components. Created only if a collector is configured. */
 export class NodeTracing {
-  /** Decides which requests of clients are recorded. */
+  /** Samples and traces client requests. */
   readonly requests: RequestTracer
-  /** For those that other nodes relay here. */
+  /** Traces requests relayed from other nodes. */
   readonly relays: RelayTracer
   readonly spans: SpanExport
   private readonly sampler: Sampler
@@ -26,7 +26,7 @@ export class NodeTracing {
     this.relays = new RelayTracer(nodeId, spans)
   }
 
-  /** Undefined: no collector is configured, and nothing is recorded. */
+  /** Returns undefined if no collector is configured, which disables tracing. */
   static configured(
     config: ServerConfig,
     {
@@ -50,7 +50,7 @@ export class NodeTracing {
     this.sampler.configure(samplerOptions(config))
   }
 
-  /** Sends the spans that wait. */
+  /** Flushes the queued spans. */
   async close(): Promise<void> {
     await this.spans.close()
   }

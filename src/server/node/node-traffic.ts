@@ -3,55 +3,60 @@ import { agentHostOf } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
 import type { ProcessParts } from './process-parts.ts'
 
-/** How a node leaves. */
+/** Options for draining a node or worker. */
 export interface Departure {
-  /** Whether there are other nodes, to which listeners can go. */
+  /** Whether there are other nodes that listeners can move to. */
   readonly hasOthers: boolean
-  /** Only this worker leaves: listeners can go to the others of the node. */
+  /**
+   * True if only this worker is shutting down, so listeners can move to the node's other workers.
+   */
   readonly isWorker?: boolean
-  /** Requests in flight may take so long. */
+  /** Time allowed for in-flight requests to finish. */
   readonly withinMs: number
 }
 
-/** The work that a node has in flight. */
+/** A node's in-flight work. */
 export interface TrafficLoad {
-  /** Requests and connections of clients. */
+  /** Number of client requests and connections. */
   readonly requests: number
-  /** Streams of the tunnels: clients of other nodes are included. */
+  /** Number of tunnel streams, including those relayed for other nodes' clients. */
   readonly streams: number
 }
 
 /**
- * The service of a node to clients and listeners, as a whole: it takes changed settings, and ends
- * in these steps.
+ * Controls all of a node's client and listener traffic. Applies configuration reloads, and shuts
+ * down in these steps:
  *
- *     leave ──▶ finishRequests ──▶ sendListenersAway ──▶ close ──▶ end
+ *     leave ──▶ finishRequests ──▶ drainTunnels ──▶ close ──▶ end
  */
 export interface Traffic {
   readonly load: TrafficLoad
   /** Resolves when connections can be served. */
   start?(): Promise<void>
-  /** Takes over the settings that may change while the node runs. */
+  /** Applies the settings that can change at runtime. */
   reload(config: ServerConfig): void | Promise<void>
-  /** Clients connect anew and listeners dial elsewhere; what is here is served as before. */
+  /**
+   * Starts draining: clients reconnect and listeners dial other nodes, but existing traffic is
+   * still served.
+   */
   leave(): void
-  /** Undoes `leave`. */
+  /** Cancels the drain started by `leave`. */
   stay(): void
-  /** Asks the listeners that open their next tunnel first to do so now. */
+  /** Asks listeners that support make-before-break to open their replacement tunnel now. */
   moveListeners(departure: Departure): void
-  /** Takes no new clients. Resolves when those that are here have their responses. */
+  /** Stops accepting clients. Resolves when all in-flight requests have completed. */
   finishRequests(): Promise<void>
-  /** Resolves when all tunnels are done. */
+  /** Asks listeners to leave. Resolves when all tunnels have closed. */
   sendListenersAway(departure: Departure): Promise<void>
-  /** Ends what is in flight. */
+  /** Aborts everything in flight. */
   cut(): void
-  /** Resolves when nothing is in flight any more, of other nodes neither. */
+  /** Resolves when nothing is in flight, including requests relayed from other nodes. */
   close(): Promise<void>
-  /** Ends the sessions with other nodes, over which they call this one until then. */
+  /** Closes the sessions with other nodes, which carry RPCs to this node until this point. */
   end(): Promise<void>
 }
 
-/** The traffic of this process. */
+/** Controls the traffic served by this process. */
 export class NodeTraffic implements Traffic {
   private readonly parts: ProcessParts
 
@@ -115,7 +120,7 @@ export class NodeTraffic implements Traffic {
   }
 
   async close(): Promise<void> {
-    // The other nodes know by now that nothing is served here: what they relayed was refused.
+    // By now the peers know that this node is not serving, because it has rejected their relays.
     await this.parts.relays.drain()
     await this.parts.upstream.close()
   }

@@ -6,7 +6,7 @@ import { shownName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { isOpen, type PortSettings } from './port-exposure.ts'
 
-/** Asks for the endpoints of a node that are networks. */
+/** RPC that lists which of a node's endpoints are agent networks. */
 const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({
   name: 'node-networks',
   parse: noBody,
@@ -30,8 +30,8 @@ interface NetworkOwner {
 }
 
 /**
- * The networks of this node in which any client may ask for a target, without a token. Undefined
- * when its workers do not respond.
+ * Returns this node's agent networks in which any client can connect to a target without a token.
+ * Returns undefined if the node's workers do not respond.
  */
 export async function openNetworks(
   settings: PortSettings,

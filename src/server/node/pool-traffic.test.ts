@@ -11,7 +11,7 @@ const ARGV = [
   '--upstream.limits.max-tunnels=5',
 ]
 
-test('worker settings: they arrive in another process as they were, secrets included', () => {
+test('worker settings: survive transfer to another process unchanged, including secrets', () => {
   const config = loadConfig(serverConfig, { argv: ARGV })
   const sent: unknown = deserialize(serialize(sendableSettings(config)))
   const received = receivedSettings(sent as typeof config)
@@ -19,7 +19,7 @@ test('worker settings: they arrive in another process as they were, secrets incl
   expect(received.cluster.secret.reveal()).toBe('a secret of the cluster, long enough')
 })
 
-test('worker settings: limits are divided where the node does not apply them', () => {
+test('worker settings: limits that the primary does not enforce are divided among the workers', () => {
   const config = loadConfig(serverConfig, { argv: ARGV })
   const { limits, upstream } = workerSettings(config, 2, false)
   expect(limits.maxBufferedBytes).toBe(5 * 1_048_576)

@@ -12,7 +12,10 @@ import type { WorkerPool } from '../workers/worker-pool.ts'
 import { type Departure, NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
 import type { ProcessParts } from './process-parts.ts'
 
-/** The traffic of a node whose workers serve. `own`: this process accepts the connections. */
+/**
+ * Controls the traffic of a node with workers. `local` is the primary process, which only accepts
+ * connections.
+ */
 export class PoolTraffic implements Traffic {
   private readonly own: NodeTraffic
   private readonly pool: WorkerPool
@@ -57,7 +60,7 @@ export class PoolTraffic implements Traffic {
     return { requests, streams }
   }
 
-  /** Rejects when workers cannot begin with the changed settings; then nothing has changed. */
+  /** Rejects, leaving everything unchanged, if a worker cannot start with the new settings. */
   async reload(config: ServerConfig): Promise<void> {
     const changed = changedSettings(serverConfig, this.config, config)
     const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
@@ -117,7 +120,7 @@ export class PoolTraffic implements Traffic {
   }
 }
 
-/** The tunnels of all workers. Their numbers are at most a second old. */
+/** The tunnels of all workers. The counts are up to one second old. */
 export class PoolTunnels implements NodeTunnels {
   private readonly pool: WorkerPool
 
@@ -149,7 +152,7 @@ export class PoolTunnels implements NodeTunnels {
   }
 }
 
-/** The listeners that dialled any of the workers. */
+/** Aggregates the listener dial state of all workers. */
 export class PoolListeners implements DialledListeners {
   private readonly pool: WorkerPool
 
@@ -167,8 +170,9 @@ export class PoolListeners implements DialledListeners {
 }
 
 /**
- * The settings of one of `count` workers. What the primary process limits itself has no limit in a
- * worker; other limits of the whole node are divided. `isText`: the log of the node is text.
+ * Derives the settings for one of `count` workers. Limits enforced by the primary process are
+ * disabled in the worker, and other node-wide limits are divided among the workers. `isText` is
+ * whether the node logs in text format.
  */
 export function workerSettings(config: ServerConfig, count: number, isText: boolean): ServerConfig {
   const { proxy, upstream, cluster, limits, log } = config
@@ -180,7 +184,7 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
       ...upstream,
       limits: {
         ...upstream.limits,
-        // The primary process does not know which connections of the proxy port are tunnels.
+        // The primary process cannot tell which proxy port connections are tunnels.
         maxConnections: upstream.shareProxyPort ? share(upstream.limits.maxConnections) : 0,
         maxTunnels: share(upstream.limits.maxTunnels),
       },
@@ -191,7 +195,7 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
     },
     limits: { ...limits, maxBufferedBytes: share(bufferedBytesMax(limits.maxBufferedBytes)) },
     log: { ...log, format: isText ? 'text' : 'json' },
-    // The primary process has the state of the node.
+    // Only the primary process persists the node's state.
     stateDir: '',
     stateUrl: new SecretText(''),
   }

@@ -13,7 +13,7 @@ function warningsOf(...argv: string[]): Record<string, string> {
   return Object.fromEntries(Array.from(warnings, ({ port, text }) => [port, text]))
 }
 
-test('exposureWarnings: each open port with its address, its risk and its settings', () => {
+test('exposureWarnings: reports each open port with its address, the risk and the settings that secure it', () => {
   expect(warningsOf('--proxy.bind-addr=10.0.0.1:80')).toEqual({
     proxy:
       'the proxy port is open: every host that reaches 10.0.0.1:80 can send requests to every ' +
@@ -41,14 +41,14 @@ test.each([
   ['0.0.0.0', ['proxy', 'upstream', 'admin', 'gossip']],
   ['[::]', ['proxy', 'upstream', 'admin', 'gossip']],
   ['127.example.com', ['proxy', 'upstream', 'admin', 'gossip']],
-])('exposureWarnings: of ports bound to %s about %j', (host, open) => {
+])('exposureWarnings: with all ports bound to %s, warns about %j', (host, open) => {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const warnings = warningsOf(...ports.map((port) => `--${port}.bind-addr=${host}:0`))
   expect(Object.keys(warnings)).toEqual(open)
 })
 
 test.each(['proxy', 'upstream', 'admin'])(
-  'exposureWarnings: none for a %s port with keys',
+  'exposureWarnings: does not warn about a %s port that requires authentication',
   (port) => {
     const secret = `--cluster.secret=${KEY}`
     const open = ['proxy', 'upstream', 'admin'].filter((other) => other !== port)
@@ -59,7 +59,7 @@ test.each(['proxy', 'upstream', 'admin'])(
   },
 )
 
-test('exposureWarnings: a gossip port that gets around keys is closed, or insecure', () => {
+test('exposureWarnings: a gossip port that would bypass authentication is closed unless cluster.insecure is set', () => {
   const key = `--proxy.auth.hmac-secret-key=${KEY}`
   expect(warningsOf(key)['gossip']).toBe(
     'the gossip port, :8003, is closed to other nodes: without cluster.secret every host that ' +
@@ -69,7 +69,7 @@ test('exposureWarnings: a gossip port that gets around keys is closed, or insecu
   expect(warningsOf(key, '--cluster.insecure')['gossip']).toContain('the gossip port is open')
 })
 
-describe('tenants that files of the Go Piko mean otherwise', () => {
+describe('tenant configuration that behaves differently from the Go implementation', () => {
   const namespaces = (...argv: string[]): (string | undefined)[] => {
     const file = join(mkdtempSync(join(tmpdir(), 'piko-')), 'server.yaml')
     writeFileSync(file, `upstream: {tenants: [{id: acme, auth: {hmac_secret_key: ${KEY}}}]}`)
@@ -79,7 +79,7 @@ describe('tenants that files of the Go Piko mean otherwise', () => {
     return texts.filter((text) => text.includes('tenant_namespaces'))
   }
 
-  test('a warning names the setting that decides', () => {
+  test('warns and names the setting that controls the behavior', () => {
     expect(namespaces()).toEqual([
       'upstream.tenants: each tenant has endpoints of its own here, so requests that name no ' +
         'tenant get 502 where the Go Piko routes them; set upstream.tenant_namespaces to ' +
@@ -87,12 +87,12 @@ describe('tenants that files of the Go Piko mean otherwise', () => {
     ])
   })
 
-  test.each(['true', 'false'])('no warning when it is %s by intention', (given) => {
+  test.each(['true', 'false'])('does not warn if tenant_namespaces is explicitly %s', (given) => {
     expect(namespaces(`--upstream.tenant-namespaces=${given}`)).toEqual([])
   })
 })
 
-test('exposureWarnings: none about tenants where there are none', () => {
+test('exposureWarnings: does not warn about tenants if none are configured', () => {
   const texts = Object.values(warningsOf())
   expect(texts.filter((text) => text.includes('tenant_namespaces'))).toEqual([])
 })
@@ -101,7 +101,7 @@ const LOOPBACK = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
   (port) => `--${port}.bind-addr=127.0.0.1:0`,
 )
 
-test('exposureWarnings: a list of origins with *, on loopback too', () => {
+test('exposureWarnings: warns about * in allowed_origins, even on a loopback port', () => {
   const advice = 'list the origins of your own pages in its place'
   expect(
     warningsOf(
@@ -122,7 +122,7 @@ test('exposureWarnings: a list of origins with *, on loopback too', () => {
 })
 
 test.each(['https://app.example.com', 'http://app:8080'])(
-  'exposureWarnings: none about the origin %s',
+  'exposureWarnings: does not warn about the origin %s',
   (origin) => {
     const flags = ['proxy', 'upstream'].map((port) => `--${port}.allowed-origins=${origin}`)
     expect(warningsOf(...LOOPBACK, ...flags)).toEqual({})
@@ -135,7 +135,7 @@ test.each([
   ['[{endpoint: "*", allow: [public]}]', true],
   ['[{endpoint: "*", allow: [public], networks: [10.0.0.0/8]}]', false],
   ['[{endpoint: www, allow: [public]}, {endpoint: "*", allow: []}]', false],
-])('exposureWarnings: with the rules %s the proxy port is open: %s', (rules, isOpen) => {
+])('exposureWarnings: with access rules %s, reports the proxy port as open: %s', (rules, isOpen) => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-exposure-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'piko.yaml')

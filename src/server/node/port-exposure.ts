@@ -6,7 +6,7 @@ import type { AccessRule } from '../access/rules/settings.ts'
 import { hasPath } from '../access/rules/rule-choice.ts'
 import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 
-/** The settings that decide which hosts may use the ports of a node. */
+/** The settings that determine who can access a node's ports. */
 export interface PortSettings {
   readonly cluster: {
     readonly join: readonly string[]
@@ -26,7 +26,7 @@ export interface PortSettings {
   }
   readonly admin: PortKeys & { readonly login?: { readonly clientId: string } }
   readonly acme?: { readonly dns: { readonly bindAddr: HostPort | undefined } }
-  /** What a running node has beside its file. */
+  /** Rules and tenants created at runtime, in addition to those in the config file. */
   readonly made?: { readonly rules: readonly AccessRule[]; readonly hasTenants: boolean }
 }
 
@@ -39,14 +39,14 @@ interface PortKeys {
 
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 
-/** The harm that a host can do at a port that asks for no key. */
+/** What a remote host can do on each port if the port has no authentication. */
 const OPEN_TO = {
   proxy: 'send requests to every endpoint',
   upstream: 'register as an upstream of every endpoint',
   admin: 'read status and metrics',
 } as const
 
-/** A warning for the log at the start. */
+/** A warning that is logged at startup. */
 export interface ExposureWarning {
   readonly text: string
   readonly port: string
@@ -54,8 +54,9 @@ export interface ExposureWarning {
 }
 
 /**
- * Whether the gossip port would get around the keys of the other ports: without `cluster.secret`
- * every host that reaches it can join the cluster, and relay requests to every endpoint.
+ * Returns whether the gossip port would bypass authentication on the other ports. Without
+ * `cluster.secret`, any host that can reach it can join the cluster and relay requests to any
+ * endpoint.
  */
 export function bypassesKeys(settings: PortSettings): boolean {
   const { secret, insecure, gossip } = settings.cluster
@@ -63,7 +64,7 @@ export function bypassesKeys(settings: PortSettings): boolean {
   return keysOf(settings).length > 0
 }
 
-/** Pairs of ports of which the second could not be opened. */
+/** Yields a validation error for each port that conflicts with another port. */
 export function* sharedPorts(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
@@ -87,12 +88,18 @@ export function* sharedPorts(
   }
 }
 
-/** Other systems let a port of one address stand beside that of all addresses. */
+/**
+ * Returns whether two bind hosts conflict. Outside Linux, a specific address and the wildcard
+ * address can be bound to the same port.
+ */
 function overlap(left: string, right: string): boolean {
   return left === right || (process.platform === 'linux' && (left === '' || right === ''))
 }
 
-/** The mistake of a configuration by which such a node would join a cluster. */
+/**
+ * Yields a validation error if the node would join a cluster while its gossip port bypasses
+ * authentication.
+ */
 export function* clusterMistakes(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
@@ -101,20 +108,24 @@ export function* clusterMistakes(
   yield {
     at: 'cluster',
     text:
-      `cluster.join needs cluster.secret beside ${keysOf(settings).join(', ')}: without it every ` +
-      `host that reaches the gossip port, ${address}, gets around the keys. Set the same ` +
-      'cluster.secret on all nodes, or cluster.insecure if nothing else reaches the port',
+      `cluster.join needs cluster.secret when used with ${keysOf(settings).join(', ')}: ` +
+        `otherwise any host that can reach the gossip port, ${address}, can bypass ` +
+        'authentication. Set the same cluster.secret on all nodes, or set cluster.insecure if ' +
+        'no other host can reach the port',
   }
 }
 
-/** Warnings about ports that ask other hosts for no key, about tenants and about web pages. */
+/** Yields warnings about unauthenticated ports, tenant namespaces and allowed origins. */
 export function* exposureWarnings(settings: PortSettings): Generator<ExposureWarning> {
   yield* openPortWarnings(settings)
   yield* tenantWarning(settings)
   yield* originWarnings(settings)
 }
 
-/** Warnings about ports that ask other hosts for no key, and about a missing cluster secret. */
+/**
+ * Yields warnings about ports that remote hosts can use without authentication, and about a missing
+ * cluster secret.
+ */
 export function* openPortWarnings(settings: PortSettings): Generator<ExposureWarning> {
   for (const port of PORTS) {
     const { bindAddr } = settings[port]
@@ -123,8 +134,8 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
     const harm = `the ${port} port is open: every host that reaches ${address} can ${OPEN_TO[port]}`
     const text =
       port === 'proxy' && rulesOf(settings).length > 0
-        ? `${harm} that no rule closes; end proxy.access with a rule for the endpoint "*" that ` +
-          'is not public, and with tenants also one for the tenant "*"'
+        ? `${harm} that no access rule protects; end proxy.access with a non-public rule for ` +
+          'the endpoint "*" and, if you use tenants, another for the tenant "*"'
         : `${harm}; set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ` +
           `${port}.bind_addr`
     yield { text, port, address }
@@ -132,7 +143,10 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
   yield* gossipWarning(settings)
 }
 
-/** Whether strangers can use the port; of the proxy port, endpoints that no rule names. */
+/**
+ * Returns whether unauthenticated clients can use the port. For the proxy port, this considers
+ * endpoints that have no access rule of their own.
+ */
 export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): boolean {
   const hasKeys = portKeys(settings, port).length > 0
   if (port !== 'proxy' || settings.proxy.tls.clientCas !== '') return !hasKeys
@@ -149,7 +163,10 @@ export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): bo
   })
 }
 
-/** Warnings about rules that admit more than they seem to. `tenants` are all that the node has. */
+/**
+ * Returns warnings about access rules that allow more than they appear to. `tenants` must list all
+ * of the node's tenants.
+ */
 export function ruleWarnings(
   settings: PortSettings & { readonly proxy: { readonly trustedProxies: readonly string[] } },
   tenants: readonly { readonly id: string }[],
@@ -160,7 +177,7 @@ export function ruleWarnings(
   return [...ruleGaps(rulesOf(settings), { trustedProxies, hasKeys, tenantIds })]
 }
 
-/** The ports that take tokens from other hosts without TLS (RFC 6750 §5.3). */
+/** Returns the ports that accept tokens from remote hosts without TLS (RFC 6750 §5.3). */
 export function plainTokenPorts(settings: PortSettings): string[] {
   return PORTS.filter((port) => {
     const { bindAddr, tls } = settings[port]
@@ -170,32 +187,39 @@ export function plainTokenPorts(settings: PortSettings): string[] {
   })
 }
 
-/** The harm that web pages can do at a port that takes every origin. */
+/** What a web page can do on each port if the port allows all origins. */
 const OPEN_TO_PAGES = {
-  proxy: 'open connections to every TCP endpoint through the browser of its visitor',
-  upstream: 'register as an upstream through the browser of its visitor',
+  proxy: "open connections to any TCP endpoint through a visitor's browser",
+  upstream: "register as an upstream through a visitor's browser",
 } as const
 
-/** `*` in a list of origins: web pages reach a port through browsers inside the network. */
+/**
+ * Warns about `*` in `allowed_origins`, which lets any web page reach the port through a browser
+ * inside the network.
+ */
 function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
   for (const port of ['proxy', 'upstream'] as const) {
     const { bindAddr, allowedOrigins = [] } = settings[port]
     if (!allowedOrigins.includes('*')) continue
     const limit = portKeys(settings, port).length > 0 ? ' with a token or certificate' : ''
     const text =
-      `* in ${port}.allowed_origins: every page of the web can ${OPEN_TO_PAGES[port]}${limit}; ` +
-      'list the origins of your own pages in its place'
+      `* in ${port}.allowed_origins: any web page can ${OPEN_TO_PAGES[port]}${limit}; list ` +
+        'the origins of your own pages instead'
     yield { text, port, address: formatHostPort(bindAddr) }
   }
 }
 
-/** A configuration of the Go Piko, where tenants share all endpoints, means another thing. */
+/**
+ * Warns that a config written for the Go implementation of Piko, where tenants share all endpoints,
+ * behaves differently here.
+ */
 function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> {
   if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return
   const text =
-    'upstream.tenants: each tenant has endpoints of its own here, so requests that name no ' +
-    'tenant get 502 where the Go Piko routes them; set upstream.tenant_namespaces to ' +
-    'false to share all endpoints as there, or to true to keep them apart without this warning'
+    'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
+      'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
+      'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
+      'silence this warning'
   yield { text, port: 'upstream', address: formatHostPort(upstream.bindAddr) }
 }
 
@@ -219,7 +243,7 @@ function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
   }
 }
 
-/** The settings by which some port asks for keys. */
+/** Returns the names of the settings that enable authentication on any port. */
 function keysOf(settings: PortSettings): string[] {
   return [
     ...PORTS.flatMap((port) => portKeys(settings, port)),
@@ -228,7 +252,7 @@ function keysOf(settings: PortSettings): string[] {
   ]
 }
 
-/** All rules of access, in the order in which they are tried. */
+/** Returns all access rules in evaluation order. */
 export function rulesOf({ proxy, made }: PortSettings): readonly AccessRule[] {
   return [...proxy.access, ...(made?.rules ?? [])]
 }

@@ -25,7 +25,7 @@ function builtNode(...argv: string[]): PrimaryParts {
 const upserted = (key: string, value: string) =>
   ({ type: 'upserted', id: 'n2', key, value }) as const
 
-test('PrimaryParts: requests to a node that is gone or out of reach are ended', () => {
+test('PrimaryParts: aborts requests relayed to an expired or unreachable node', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'drop')
   membership.event({ type: 'unreachable', id: 'n2' })
@@ -33,14 +33,14 @@ test('PrimaryParts: requests to a node that is gone or out of reach are ended', 
   expect(drop.mock.calls).toEqual([['n2'], ['n3']])
 })
 
-test('PrimaryParts: requests to a node that leaves go on', () => {
+test('PrimaryParts: does not abort requests relayed to a node that leaves gracefully', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'drop')
   membership.event({ type: 'left', id: 'n2', generation: 1, life: 0 })
   expect(drop).not.toHaveBeenCalled()
 })
 
-test('PrimaryParts: requests that wait for an endpoint go on when another node has it', () => {
+test('PrimaryParts: resumes requests waiting for an endpoint when another node advertises it', () => {
   const { membership, router } = builtNode()
   const appeared = vi.spyOn(router, 'appeared')
   membership.event(upserted(endpointKey(asRouteKey('shop')), '1'))
@@ -48,7 +48,7 @@ test('PrimaryParts: requests that wait for an endpoint go on when another node h
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('PrimaryParts: tunnels learn of a node whose ports are open, and of one that is back', () => {
+test('PrimaryParts: notifies tunnels when a peer opens its ports or becomes reachable again', () => {
   const { membership, upstream } = builtNode()
   const redial = vi.spyOn(upstream.tunnels, 'redial')
   membership.event(upserted(PROXY_ADDRESS_KEY, '10.0.0.2:8000'))
@@ -57,7 +57,7 @@ test('PrimaryParts: tunnels learn of a node whose ports are open, and of one tha
   expect(redial).toHaveBeenCalledTimes(2)
 })
 
-test('PrimaryParts: an endpoint of this node is advertised, and requests for it go on', () => {
+test('PrimaryParts: advertises a local endpoint and resumes the requests waiting for it', () => {
   const { registry, membership, router } = builtNode()
   const advertised = vi.spyOn(membership, 'advertiseEndpoint').mockReturnValue()
   const appeared = vi.spyOn(router, 'appeared')
@@ -78,7 +78,7 @@ test('PrimaryParts: an endpoint of this node is advertised, and requests for it 
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('PrimaryParts: a node that no session can be opened to is passed over', async () => {
+test('PrimaryParts: ejects a node if a relay session to it cannot be opened', async () => {
   const { relays, table } = builtNode()
   onTestFinished(() => relays.close())
   const closed = createServer()
@@ -97,7 +97,7 @@ test('PrimaryParts: a node that no session can be opened to is passed over', asy
   await eventually(() => expect(table.ejections.isEjected('n2', performance.now())).toBe(true))
 })
 
-test('PrimaryParts: membership gets datagrams and syncs, relay sessions get relays', async () => {
+test('PrimaryParts: routes datagrams and sync streams to membership, and relay streams to the relay sessions', async () => {
   const { gossipPort, membership, relays } = builtNode()
   const packet = vi.spyOn(membership, 'packet').mockReturnValue()
   const syncAsked = vi.spyOn(membership, 'syncAsked').mockImplementation((socket) => {

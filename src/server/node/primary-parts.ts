@@ -33,8 +33,8 @@ import { redirectPort } from './redirect-port.ts'
 import { portAccess } from './node-summary.ts'
 
 /**
- * The parts of the primary process, with nothing open yet. With a `pool`, its workers serve clients
- * and listeners, and the ports of this process only accept for them.
+ * Builds the components of the primary process without opening any ports. If there is a `pool`, its
+ * workers serve clients and listeners, and this process only accepts connections for them.
  */
 export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly configuration: EffectiveConfig
@@ -42,7 +42,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly announcer: Announcer
   readonly order: NodeOrder
   readonly problems = new ProblemList(() => Date.now())
-  /** Why the configuration that was read last is not in force. */
+  /** Why the most recent configuration reload failed, if it did. */
   reloadFailure: string | undefined
   readonly certificates = new CertificateList(() => this.tls.listed())
   readonly tunnels: NodeTunnels
@@ -50,7 +50,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly rebalancer: Rebalancer
   readonly features: Features
   readonly admin: AdminServer
-  /** Undefined without `proxy.redirect_addr`. Its responses cost too little for workers. */
+  /** Undefined unless `proxy.redirect_addr` is set. Redirects are too cheap to hand to workers. */
   readonly redirect: LocalServer | undefined
   readonly isIsolated = (): boolean => this.membership.isIsolated
   readonly isUnsynced = (): boolean => this.membership.isUnsynced
@@ -186,7 +186,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   }
 }
 
-/** Connections go to the workers, if there are any, and their results come together here. */
+/**
+ * Returns the hooks that hand connections to workers and collect their RPC results, if there are
+ * workers.
+ */
 function processesOf(pool: WorkerPool | undefined): NodeProcesses {
   if (pool === undefined) return {}
   return {
@@ -197,7 +200,7 @@ function processesOf(pool: WorkerPool | undefined): NodeProcesses {
 
 function reloadFaults(reason: string | undefined): Fault[] {
   if (reason === undefined) return []
-  const text = `The old settings, keys and certificates stay in force: ${reason}.`
-  const remedy = "Mend the file that the node's log names, or its permissions, before a restart."
+  const text = `The previous settings, keys and certificates are still in effect: ${reason}.`
+  const remedy = "Before restarting, fix the contents or permissions of the file named in the node's log."
   return [{ code: 'config-not-reloaded', text, remedy }]
 }

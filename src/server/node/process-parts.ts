@@ -37,14 +37,14 @@ import { networksHandler } from './open-networks.ts'
 import { Routing } from './routing.ts'
 
 /**
- * The parts of a process that serves clients and listeners. They are built from the bottom up, in
- * the order of the fields: each is given the parts that it calls, which exist already.
+ * The components of a process that serves clients and listeners. They are built bottom-up in field
+ * order, so each component's dependencies already exist when it is constructed.
  *
  *     Foundation ◀─ Routing ◀─ ProcessParts ◀─┬─ PrimaryParts    membership, admin port
  *                                             └─ WorkerParts
  */
 export abstract class ProcessParts extends Routing implements NodeServices {
-  /** Tells the cluster what this process has. */
+  /** Advertises this process's endpoints and other gossip keys to the cluster. */
   abstract readonly announcer: Announcer
   abstract readonly features: Features
   private readonly ownKeys: Pick<Announcer, 'advertise' | 'withdraw'> = {
@@ -63,9 +63,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     lingerMs: this.config.proxy.holdMs,
     logger: this.logger.child('upstream'),
   })
-  /** The host under which listeners register at the proxy port. */
+  /** The host name that listeners use to register through the proxy port. */
   agentHost = agentHostOf(this.config)
-  /** `grace_period` as it holds now. */
+  /** The current value of `grace_period`. */
   gracePeriodMs = this.config.gracePeriodMs
   readonly placement = new Placement(
     this.nodeId,
@@ -89,7 +89,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   })
   readonly proxy = this.buildProxyPort()
 
-  /** The changes of other nodes that concern these parts. */
+  /** Handlers for the peer changes that affect these components. */
   protected readonly peerHandlers: Omit<MembershipEventsOptions, 'logger'> = {
     table: this.table,
     appeared: (routeKey) => this.router.appeared(routeKey),
@@ -105,19 +105,20 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     )
     for (const tunnel of refused) tunnel.end()
     if (refused.length === 0) return
-    const text = 'ended tunnels of endpoints that take no listeners'
+    const text = 'closed tunnels of endpoints that reject listeners'
     logger.child('upstream').info(text, { tunnels: refused.length })
   })
 
-  /** Hands the events of the routing to the parts that handle them. */
+  /** Subscribes the components to changes in routing state. */
   constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
     super(config, logger, processes)
     const { registry, table, router, balancingRules, policies, notices, ownKeys: membership } = this
     const tlsNotices = new TlsNotices({ registry, membership, lingerMs: config.proxy.holdMs })
     const tcpNotices = new TcpNotices({ registry, membership, processCount: this.processCount })
-    // Other nodes learn how many upstreams an endpoint has here; requests that wait for it go on.
+    // Advertise each endpoint's local upstream count, and resume requests that are waiting for it.
     registry.watch((routeKey, upstreamCount) => {
-      // An endpoint has listeners for as long as it has upstreams, so that its affinity is known.
+      // Advertise listeners before the endpoint and withdraw them after it, so that the endpoint's
+      // affinity is known for as long as it has upstreams.
       const updateTraits = (): void => {
         notices.update(routeKey)
         tcpNotices.update(routeKey)
@@ -128,7 +129,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       if (upstreamCount === 0) updateTraits()
       else router.appeared(routeKey)
     })
-    // Requests wait for the listener of their session; one that asks for more concerns the others.
+    // Requests may be waiting for their session's listener. Also, one listener's balancing
+    // requirements affect the endpoint's other listeners.
     table.listeners.watch((routeKey) => {
       policies.changed(routeKey)
       notices.update(routeKey)
@@ -140,7 +142,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     this.relays.calls.handle(networksHandler(registry))
   }
 
-  /** The node that decides conditional writes. Only a primary process writes records. */
+  /**
+   * Returns the node that coordinates conditional writes. Only a primary process writes records.
+   */
   protected coordinator(): string {
     return this.nodeId
   }

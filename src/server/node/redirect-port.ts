@@ -11,17 +11,18 @@ import { httpChallengeReply } from './http-challenge.ts'
 const HEAD_MS = 10_000
 
 export interface RedirectPortOptions extends Pick<PortBounds, 'guard' | 'exceeded'> {
-  /** The settings of the proxy port that hold now. */
+  /** Returns the current proxy port settings. */
   readonly proxy: () => Balancers & { readonly publicUrl: string }
-  /** The number of the proxy port, for a node without `public_url`. */
+  /** Returns the proxy port number, which is used if `public_url` is not set. */
   readonly proxyPort: () => number
-  /** The response to a pending challenge of HTTP-01 (RFC 8555 §8.3). */
+  /** Returns the key authorization for a pending ACME HTTP-01 challenge (RFC 8555 §8.3). */
   readonly keyAuthorizationOf: (name: string, token: string) => string | undefined
 }
 
 /**
- * The port of `proxy.redirect_addr`: it responds to HTTP-01, and sends all other requests to the
- * same URL with https. That includes unknown challenges, which may be those of a service.
+ * Creates the server for `proxy.redirect_addr`. It answers ACME HTTP-01 challenges and redirects
+ * all other requests to HTTPS. Unknown challenges are also redirected, since they may belong to an
+ * upstream service.
  */
 export function redirectPort(options: RedirectPortOptions): LocalServer {
   const { guard, exceeded, proxy } = options

@@ -16,7 +16,10 @@ import { WorkerChoice } from '../workers/worker-choice.ts'
 import { ExposureWatch } from './exposure-watch.ts'
 import { Foundation } from './foundation.ts'
 
-/** The upstreams of this process, the other nodes, and the choice between them. */
+/**
+ * The routing components: this process's upstreams, the table of other nodes, and the router that
+ * chooses between them.
+ */
 export class Routing extends Foundation {
   readonly registry = EndpointRegistry.measured(this.metrics)
   readonly gossipPort = new GossipPort({
@@ -64,7 +67,7 @@ export class Routing extends Foundation {
     isServed: (routeKey) => this.router.isServed(routeKey),
   })
 
-  /** Responds to a call of this node. */
+  /** Runs an RPC that this node sent to itself. */
   async runCall(name: string, body: unknown): Promise<unknown> {
     return this.relays.calls.run(name, body, { nodeId: this.nodeId })
   }
@@ -94,7 +97,7 @@ export class Routing extends Foundation {
         choice: dialWorker && new WorkerChoice({ registry, table: () => table }),
       },
     })
-    // A node that a session broke off to is passed over for a while.
+    // Temporarily eject a node when the session to it is lost.
     relays.watchLost((id) => table.ejections.failed(id, performance.now()))
     return relays
   }

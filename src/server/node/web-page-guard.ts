@@ -3,7 +3,9 @@ import { HostNames } from '../../net/http/host-names.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
 import type { ServerConfig } from '../settings.ts'
 
-/** Keeps web pages of other sites away from a node's ports, which browsers can reach. */
+/**
+ * Protects a node's ports from cross-site browser requests by checking the Origin and Host headers.
+ */
 export class WebPageGuard {
   readonly proxy: OriginCheck
   readonly upstream: OriginCheck
@@ -24,14 +26,14 @@ export class WebPageGuard {
     this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
   }
 
-  /** Takes the lists of a changed configuration. */
+  /** Applies the allowlists from a reloaded configuration. */
   reload(config: ServerConfig): void {
     this.proxy.configure(config.proxy.allowedOrigins)
     this.upstream.configure(config.upstream.allowedOrigins)
     this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
   }
 
-  /** Whether `host` is a name of the admin port; a request with another name is counted. */
+  /** Returns whether `host` is allowed on the admin port, and counts the rejection if it is not. */
   readonly isAdminHost = (host: string): boolean => {
     const isOwn = this.adminHosts.includes(host)
     if (!isOwn) this.refusals.with('admin', 'foreign-host').inc()
@@ -39,7 +41,10 @@ export class WebPageGuard {
   }
 }
 
-/** The hosts of the port addresses; other nodes forward status requests to these names. */
+/**
+ * Returns the hosts of the bind and advertise addresses. Other nodes use these names to forward
+ * status requests.
+ */
 function ownHosts({ proxy, upstream, admin }: ServerConfig): string[] {
   return [proxy, upstream, admin].flatMap(({ bindAddr, advertiseAddr }) =>
     [bindAddr, advertiseAddr].flatMap((address) => (address === undefined ? [] : [address.host])),

@@ -9,23 +9,23 @@ import type { NodeProcesses } from './foundation.ts'
 import { NodeTraffic } from './node-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
 
-/** A worker's ways to the primary process. */
+/** The callbacks that a worker uses to communicate with the primary process. */
 export interface PrimaryLinks extends NodeProcesses {
   readonly keysChanged: (changes: readonly KeyChange[]) => void
 }
 
-/** The parts of a worker. Membership and the admin port are in the primary process. */
+/** The components of a worker process. Membership and the admin port run only in the primary. */
 export class WorkerParts extends ProcessParts {
   readonly announcer: Announcer
   readonly features: Features = new Features(this, undefined)
   readonly traffic: NodeTraffic = new NodeTraffic(this)
-  /** Feeds the routing table with what the primary process hears of other nodes. */
+  /** Applies the membership events forwarded by the primary process to the routing table. */
   readonly peerEvents: MembershipEvents
 
   constructor(config: ServerConfig, logger: Logger, primary: PrimaryLinks) {
     super(config, logger, primary)
     this.announcer = new WorkerAnnouncer(this.table, primary.keysChanged)
-    // The primary process logs the same.
+    // Log at debug level, because the primary process already logs these events.
     const gossip = logger.child('gossip')
     const debug: Logger['debug'] = (...line) => gossip.debug(...line)
     this.peerEvents = new MembershipEvents({ ...this.peerHandlers, logger: { info: debug, debug } })

@@ -12,7 +12,7 @@ function scene() {
   return { world, list }
 }
 
-test('ProblemList: a problem keeps its beginning while its text changes', () => {
+test('ProblemList: a problem keeps its start time when its description changes', () => {
   const { world, list } = scene()
   world.faults = [DISK]
   expect(list.takeChanges()).toEqual({ raised: [{ ...DISK, sinceMs: 1_000 }], cleared: [] })
@@ -25,7 +25,7 @@ test('ProblemList: a problem keeps its beginning while its text changes', () => 
   expect(list.current()).toMatchObject([{ sinceMs: 2_000 }])
 })
 
-test('ProblemList: a reader of the list takes no change away', () => {
+test('ProblemList: reading the current problems does not consume pending changes', () => {
   const { world, list } = scene()
   world.faults = [DISK]
   list.current()
@@ -35,7 +35,7 @@ test('ProblemList: a reader of the list takes no change away', () => {
   expect(list.takeChanges().cleared).toHaveLength(1)
 })
 
-test('ProblemList: the faults of one code beyond the limit are counted, and hide no other', () => {
+test('ProblemList: summarizes faults beyond the per-code limit without hiding other codes', () => {
   const { world, list } = scene()
   world.faults = rules(OF_CODE_MAX)
   expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))
@@ -50,7 +50,7 @@ test('ProblemList: the faults of one code beyond the limit are counted, and hide
   expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
 })
 
-test('ProblemList: a text beyond the limit is cut', () => {
+test('ProblemList: truncates a description that exceeds the length limit', () => {
   const { world, list } = scene()
   const longest = 'x'.repeat(TEXT_CHARACTERS_MAX)
   world.faults = [{ ...DISK, text: longest, remedy: `${longest}x` }]

@@ -1,45 +1,45 @@
-/** Every kind of problem with its meaning. Alerts and programs depend on the codes. */
+/** All problem codes and their descriptions. Alerts and programs depend on the codes. */
 export const PROBLEM_CODES = {
-  uninformed: 'The node serves without the records of the cluster.',
-  isolated: 'Other nodes live, but no datagram reaches the gossip port, so the node is not ready.',
-  'invalid-rule': 'A stored rule of access is invalid, and admits nobody.',
-  'port-unavailable': 'A TCP port cannot be bound, or a fixed one admits nobody.',
-  'config-not-reloaded': 'A changed configuration, key or certificate file is not in force.',
+  uninformed: "The node is serving without having synced the cluster's records.",
+  isolated: 'Other nodes are alive but no datagrams reach the gossip port, so the node is not ready.',
+  'invalid-rule': 'A stored access rule is invalid and denies all requests.',
+  'port-unavailable': 'A TCP port cannot be bound, or a statically configured one denies all clients.',
+  'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
-  'database-unwritable': 'The database of `state_url` is not available, or takes no writes.',
-  'clock-skew': 'The clock of the node differs from those of the other nodes or the database.',
-  minority: 'The node reaches no majority of the nodes, so it enrolls no agent.',
-  'certificate-expiring': 'A certificate is near its end, and has not been renewed.',
-  'certificate-expired': 'A certificate has expired, or was revoked and is not replaced.',
-  'certificate-missing': 'A host name does not get its first automatic certificate.',
+  'database-unwritable': 'The `state_url` database is unavailable or is rejecting writes.',
+  'clock-skew': "The node's clock is skewed relative to the other nodes or the database.",
+  minority: 'The node cannot reach a quorum, so it cannot enroll agents.',
+  'certificate-expiring': 'A certificate expires soon and has not been renewed.',
+  'certificate-expired': 'A certificate has expired, or was revoked and has not been replaced.',
+  'certificate-missing': 'The first automatic certificate for a host name cannot be obtained.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type ProblemCode = keyof typeof PROBLEM_CODES
 
-/** Something that is wrong now, and that an operator has to mend. */
+/** An ongoing error condition that an operator needs to fix. */
 export interface Fault {
   readonly code: ProblemCode
-  /** Tells several faults of one code apart, such as the names of two certificates. */
+  /** Distinguishes faults with the same code, for example by certificate name. */
   readonly subject?: string
-  /** One sentence that says what is wrong. It may change while the fault lasts. */
+  /** A one-sentence description. It may change while the fault is active. */
   readonly text: string
-  /** What the operator can do. */
+  /** What the operator can do to fix it. */
   readonly remedy: string
 }
 
-/** A fault, and since when it lasts, in milliseconds since 1970. */
+/** A fault and the time it was first seen (Unix time in ms). */
 export interface Problem extends Fault {
   readonly sinceMs: number
 }
 
-/** A problem as other nodes, the doctor, the log and events get it. */
+/** The serialized form of a problem, used by peers, the doctor, logs and events. */
 export interface ProblemReport {
-  /** A node of a later release has codes that this one lacks. */
+  /** A plain string, because a newer node may report codes that this version does not know. */
   readonly code: string
   readonly subject: string
   readonly text: string
   readonly remedy: string
-  /** RFC 3339. */
+  /** RFC 3339 timestamp. */
   readonly since: string
 }
 
@@ -47,24 +47,24 @@ export function reportOf({ code, subject = '', text, remedy, sinceMs }: Problem)
   return { code, subject, text, remedy, since: new Date(sinceMs).toISOString() }
 }
 
-/** Returns what is wrong with a part now. It is called often, so it only reads memory. */
+/** Returns a component's current faults. It is called often, so it must not do I/O. */
 export type FaultSource = () => readonly Fault[]
 
-/** The limit is for each code, so that a flood of one kind hides no other. */
+/** The limit applies per code, so that a flood of one kind of problem cannot hide others. */
 export const OF_CODE_MAX = 20
-/** Texts quote the errors of other programs. */
+/** Problem descriptions are truncated because they may quote errors from other programs. */
 export const TEXT_CHARACTERS_MAX = 1_000
 
 /**
- * What is wrong with this node now. The list asks its sources, so a part raises a problem by
- * returning it and clears it by no longer doing so: no part can forget to clear one.
+ * The node's current problems. The list polls its sources: a component raises a problem by
+ * returning it and clears it by no longer returning it, so it cannot forget to clear one.
  */
 export class ProblemList {
   private readonly sources: FaultSource[] = []
   private readonly dateMs: () => number
-  /** By code and subject. */
+  /** Current problems, keyed by code and subject. */
   private problems = new Map<string, Problem>()
-  /** The same at the last `takeChanges`. */
+  /** Snapshot of `problems` at the last call to `takeChanges`. */
   private told = this.problems
 
   constructor(dateMs: () => number) {
@@ -90,7 +90,7 @@ export class ProblemList {
     return [...this.problems.values()]
   }
 
-  /** The problems that began or ended since the last call. */
+  /** Returns the problems raised and cleared since the last call. */
   takeChanges(): { readonly raised: readonly Problem[]; readonly cleared: readonly Problem[] } {
     this.current()
     const { told, problems } = this
@@ -99,7 +99,7 @@ export class ProblemList {
   }
 }
 
-/** The first faults of each code, and one entry that counts the rest. */
+/** Keeps the first faults of each code, and replaces the rest with one entry that counts them. */
 function bounded(faults: readonly Fault[]): Fault[] {
   return [...new Set(faults.map(({ code }) => code))].flatMap((code) => {
     const all = faults.filter((fault) => fault.code === code)

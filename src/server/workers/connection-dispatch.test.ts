@@ -31,7 +31,7 @@ function dispatchTo(...workers: readonly FakeWorker[]): ConnectionDispatch {
   return dispatch
 }
 
-test('ConnectionDispatch: connections of each port are spread evenly', () => {
+test("ConnectionDispatch: spreads each port's connections evenly across workers", () => {
   const [a, b] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(a, b)
   for (let i = 0; i < 10; i++) {
@@ -44,7 +44,7 @@ test('ConnectionDispatch: connections of each port are spread evenly', () => {
   }
 })
 
-test('ConnectionDispatch: a worker that is new gets connections until it has as many', () => {
+test('ConnectionDispatch: a new worker gets all connections until it catches up with the others', () => {
   const [old, young] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(old)
   for (let i = 0; i < 3; i++) {
@@ -59,7 +59,7 @@ test('ConnectionDispatch: a worker that is new gets connections until it has as 
   expect([old.taken.length, young.taken.length]).toEqual([3, 3])
 })
 
-test('ConnectionDispatch: a worker that leaves keeps its connections and gets no more', () => {
+test('ConnectionDispatch: a draining worker keeps its connections and gets no new ones', () => {
   const [leaving, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(leaving, other)
   const { ended } = accept(dispatch)
@@ -74,7 +74,7 @@ test('ConnectionDispatch: a worker that leaves keeps its connections and gets no
   expect(ended).toHaveBeenCalledTimes(1)
 })
 
-test('ConnectionDispatch: what was on its way to a worker that died goes to another one', () => {
+test('ConnectionDispatch: reassigns a connection whose worker dies during the handoff', () => {
   const [dying, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(dying)
   const arrived = accept(dispatch)
@@ -88,7 +88,7 @@ test('ConnectionDispatch: what was on its way to a worker that died goes to anot
   expect([arrived.socket.destroyed, onItsWay.socket.destroyed]).toEqual([true, false])
 })
 
-test('ConnectionDispatch: connections wait while there is no worker', () => {
+test('ConnectionDispatch: queues connections while no worker is available', () => {
   const dispatch = new ConnectionDispatch()
   const { ended } = accept(dispatch)
   const worker = new FakeWorker()
@@ -98,7 +98,7 @@ test('ConnectionDispatch: connections wait while there is no worker', () => {
   expect(ended).toHaveBeenCalledTimes(1)
 })
 
-test('ConnectionDispatch: connections that still wait at the end are closed', () => {
+test('ConnectionDispatch: closes queued connections on shutdown', () => {
   const dispatch = new ConnectionDispatch()
   const { ended, socket } = accept(dispatch)
   dispatch.close()
@@ -106,7 +106,7 @@ test('ConnectionDispatch: connections that still wait at the end are closed', ()
   expect(socket.destroyed).toBe(true)
 })
 
-test('ConnectionDispatch: a connection that did not arrive goes to another worker', async () => {
+test('ConnectionDispatch: reassigns a connection that was lost during the handoff', async () => {
   const [full, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(full, other)
   const { socket } = accept(dispatch)
@@ -116,7 +116,7 @@ test('ConnectionDispatch: a connection that did not arrive goes to another worke
   expect(full.taken).toHaveLength(2)
 })
 
-test('ConnectionDispatch: a connection that only arrives late stays with its worker', async () => {
+test('ConnectionDispatch: does not reassign a connection whose handoff is only slow', async () => {
   const [slow, other] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(slow, other)
   accept(dispatch)

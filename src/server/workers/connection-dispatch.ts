@@ -2,20 +2,20 @@ import type { Socket } from 'node:net'
 import type { SharedPort } from '../limits/node-limits.ts'
 import type { HandedConnection } from './worker-messages.ts'
 
-/** Connections that wait for a worker, while all have ended, for example. */
+/** Maximum number of connections queued for a worker, for example while all workers are down. */
 const WAITING_MAX = 16_384
 
-/** A worker as a place for connections. */
+/** A worker that connections can be handed to. */
 export interface ConnectionTaker {
   take(connection: HandedConnection, socket: Socket): void
-  /** Resolves when the worker has reported all that it got before. Rejects if it has ended. */
+  /** Resolves once the worker has acknowledged all earlier messages. Rejects if it has exited. */
   roundTrip(): Promise<void>
 }
 
 interface Connection extends HandedConnection {
-  /** Until the worker has taken it, this process can give it to another one. */
+  /** Kept until the worker acknowledges the handoff, so that it can be given to another worker. */
   socket: Socket | undefined
-  /** To be called at its end. */
+  /** Called when the connection closes. */
   ended: () => void
 }
 
@@ -23,22 +23,22 @@ interface Place {
   readonly taker: ConnectionTaker
   readonly connections: Map<number, Connection>
   readonly counts: Record<SharedPort, number>
-  /** The connection that is on its way: the next one waits until that has arrived. */
+  /** The connection being handed off. The next handoff waits until this one is acknowledged. */
   taking: Connection | undefined
-  /** It gets no more connections. */
+  /** True if the worker gets no new connections. */
   isLeaving: boolean
 }
 
 /**
- * Gives each new connection to the worker with the fewest on that port. Tunnels last for long, so
- * that only this keeps workers even when one of them was replaced.
+ * Hands each new connection to the worker with the fewest connections on that port. Tunnels are
+ * long-lived, so only least-connections balancing evens out the load after a worker is replaced.
  *
- *     accepted ──▶ waiting ──▶ on its way to a worker ──taken──▶ served ──▶ ended
- *                     ▲                   │
- *                     └───────────────────┘ the worker died, or had no descriptor for it
+ *     accepted ──▶ queued ──▶ handoff in progress ──taken──▶ served ──▶ closed
+ *                     ▲                │
+ *                     └────────────────┘ the worker died or was out of file descriptors
  *
- * `node:cluster` would lose the connections that are on their way to a worker that dies: their
- * clients would wait without an end.
+ * `node:cluster` would lose connections that are being handed to a worker when it dies, leaving
+ * their clients waiting forever.
  */
 export class ConnectionDispatch {
   private readonly places = new Map<ConnectionTaker, Place>()
@@ -46,7 +46,7 @@ export class ConnectionDispatch {
   private lastId = 0
   private isClosed = false
 
-  /** This process accepted a connection, and has read nothing from it. */
+  /** Queues a connection that this process has accepted but not read from. */
   readonly accept = (
     port: SharedPort,
     socket: Socket,
@@ -61,7 +61,7 @@ export class ConnectionDispatch {
     this.next()
   }
 
-  /** A worker can take connections. */
+  /** Registers a worker that is ready for connections. */
   add(taker: ConnectionTaker): void {
     const counts = { proxy: 0, upstream: 0, gossip: 0 }
     this.places.set(taker, {
@@ -74,13 +74,13 @@ export class ConnectionDispatch {
     this.next()
   }
 
-  /** The worker keeps its connections, and gets no more. */
+  /** Stops giving new connections to a worker. It keeps its existing ones. */
   leave(taker: ConnectionTaker): void {
     const place = this.places.get(taker)
     if (place !== undefined) place.isLeaving = true
   }
 
-  /** The worker has the connection: this process closes its own descriptor. */
+  /** Completes a handoff that the worker acknowledged, closing this process's file descriptor. */
   taken(taker: ConnectionTaker, id: number): void {
     const place = this.places.get(taker)
     const connection = place?.connections.get(id)
@@ -92,9 +92,9 @@ export class ConnectionDispatch {
   }
 
   /**
-   * Finds out whether the connection on its way to a worker was lost, and then gives it out again.
-   * Node drops a message whose socket finds no free descriptor, and tells neither process. The
-   * worker would never get another connection.
+   * Checks whether the connection being handed to a worker was lost, and if so dispatches it again.
+   * Node.js silently drops a message carrying a socket if the receiver has no free file descriptor.
+   * Without this check, the worker would never get another connection.
    */
   async recover(taker: ConnectionTaker): Promise<void> {
     const place = this.places.get(taker)
@@ -103,23 +103,24 @@ export class ConnectionDispatch {
     try {
       await taker.roundTrip()
     } catch {
-      // `remove` follows.
+      // The worker has exited, and `remove` will requeue the connection.
       return
     }
     if (place.taking !== connection || !this.places.has(taker)) return
     place.connections.delete(connection.id)
     place.counts[connection.port] -= 1
-    // A copy, which an earlier call that still waits cannot take for the lost one.
+    // Queue a copy, so that an earlier `recover` call that is still pending cannot mistake it for
+    // the lost connection.
     this.waiting.add({ ...connection })
-    // Other workers get the first chance.
+    // Offer the connection to the other workers first.
     this.next()
     place.taking = undefined
     this.next()
   }
 
   /**
-   * A connection of the proxy port has become a tunnel: the port's limits and its drain forget it.
-   * It still counts here, so that tunnels are spread over the workers.
+   * Handles a proxy port connection that has become a tunnel. It no longer counts toward that
+   * port's limits or drain, but still counts here so that tunnels are spread across the workers.
    */
   moved(taker: ConnectionTaker, id: number): void {
     const connection = this.places.get(taker)?.connections.get(id)
@@ -128,7 +129,7 @@ export class ConnectionDispatch {
     connection.ended = () => {}
   }
 
-  /** Connections of the worker have ended. */
+  /** Records that some of a worker's connections have closed. */
   ended(taker: ConnectionTaker, ids: readonly number[]): void {
     const place = this.places.get(taker)
     for (const id of ids) {
@@ -140,7 +141,7 @@ export class ConnectionDispatch {
     }
   }
 
-  /** The worker has ended. What had not arrived there goes to another one. */
+  /** Removes a worker that has exited. Unacknowledged connections go to another worker. */
   remove(taker: ConnectionTaker): void {
     const place = this.places.get(taker)
     this.places.delete(taker)
@@ -151,7 +152,7 @@ export class ConnectionDispatch {
     this.next()
   }
 
-  /** No worker will come any more: closes the connections that wait, and new ones. */
+  /** Closes all queued and future connections. Called when no more workers will start. */
   close(): void {
     this.isClosed = true
     for (const { socket, ended } of this.waiting) {
@@ -172,12 +173,12 @@ export class ConnectionDispatch {
 
   private give(connection: Connection, place: Place): void {
     const { id, port, tcpPort, socket, ended } = connection
-    // The client has gone while the connection waited.
+    // The client disconnected while the connection was queued.
     if (socket === undefined || socket.destroyed) return ended()
     place.connections.set(id, connection)
     place.counts[port] += 1
     place.taking = connection
-    // Of places with equally many, the next connection goes to another one.
+    // Move the worker to the end of the map, so that ties are broken round-robin.
     this.places.delete(place.taker)
     this.places.set(place.taker, place)
     place.taker.take({ id, port, tcpPort }, socket)

@@ -1,4 +1,4 @@
-/** Reports the ends of connections, those of one turn of the event loop in one message. */
+/** Reports closed connections, batched into one message per event-loop iteration. */
 export class ConnectionReports {
   private readonly tell: (ids: readonly number[]) => void
   private ids: number[] = []

@@ -17,7 +17,7 @@ function advertised() {
   return { keys, merged }
 }
 
-test('MergedKeys: an endpoint has the upstreams of all workers', () => {
+test("MergedKeys: sums an endpoint's upstream counts across workers", () => {
   const { keys, merged } = advertised()
   merged.change('w1', [{ key: endpointKey(SHOP), value: '2' }])
   merged.change('w2', [{ key: endpointKey(SHOP), value: '3' }])
@@ -28,7 +28,7 @@ test('MergedKeys: an endpoint has the upstreams of all workers', () => {
   expect(keys.get(SHOP)).toBe('0')
 })
 
-test('MergedKeys: other keys stay as long as one worker has them', () => {
+test('MergedKeys: keeps advertising any other key while at least one worker has it', () => {
   const { keys, merged } = advertised()
   for (const worker of ['w1', 'w2']) {
     merged.change(worker, [
@@ -43,7 +43,7 @@ test('MergedKeys: other keys stay as long as one worker has them', () => {
   expect([keys.get(tlsKey(SHOP)), keys.get('a.example')]).toEqual([undefined, 'none'])
 })
 
-test('MergedKeys: an endpoint is TCP while it is so at every worker that has it', () => {
+test('MergedKeys: advertises an endpoint as TCP only while every worker that serves it does', () => {
   const { keys, merged } = advertised()
   const [mark, count] = [
     { key: tcpKey(SHOP), value: 'true' },
@@ -59,7 +59,7 @@ test('MergedKeys: an endpoint is TCP while it is so at every worker that has it'
   expect(keys.has(mark.key)).toBe(false)
 })
 
-test('MergedKeys: a worker that begins learns what each of the others has', () => {
+test('MergedKeys: gives a new worker the keys of every other worker', () => {
   const { merged } = advertised()
   merged.change('w1', [{ key: endpointKey(SHOP), value: '2' }])
   expect([...merged.tableChanges()]).toEqual([

@@ -4,25 +4,25 @@ import type { Announcer } from '../membership/membership.ts'
 import type { KeyChange, TableChange } from './worker-messages.ts'
 
 /**
- * What the workers of a node advertise, merged to what the node advertises:
+ * Merges the gossip keys advertised by a node's workers into the keys that the node advertises:
  *
  *     endpoint:shop    worker 1: 2, worker 2: 1    ──▶ 3          the sum
- *     host:a.example   worker 1: shop, worker 2: b ──▶ b          the lowest name
- *     tcp:shop         worker 1 only               ──▶ none       if all with the endpoint do
- *     listener:…       worker 2: its traits        ──▶ the same   one of them
+ *     host:a.example   worker 1: shop, worker 2: b ──▶ b          the first in sort order
+ *     tcp:shop         worker 1 only               ──▶ none       needs all the endpoint's workers
+ *     listener:…       worker 2: its traits        ──▶ the same   any one of the values
  */
 export class MergedKeys {
   private readonly announcer: Announcer
-  /** The values by worker, for each key. */
+  /** Maps each key to its values by worker id. */
   private readonly keys = new Map<string, Map<string, string>>()
-  /** The endpoints that the node advertises as TCP. */
+  /** The endpoints that the node currently advertises as TCP. */
   private readonly tcp = new Set<RouteKey>()
 
   constructor(announcer: Announcer) {
     this.announcer = announcer
   }
 
-  /** A worker has changed its keys. */
+  /** Applies a worker's key changes. */
   change(workerId: string, changes: readonly KeyChange[]): void {
     for (const { key, value } of changes) {
       const values = this.keys.get(key) ?? new Map<string, string>()
@@ -34,7 +34,7 @@ export class MergedKeys {
     }
   }
 
-  /** The worker has ended. */
+  /** Removes all keys of a worker that has exited. */
   remove(workerId: string): void {
     const keys = [...this.keys].filter(([, values]) => values.has(workerId))
     this.change(
@@ -43,7 +43,7 @@ export class MergedKeys {
     )
   }
 
-  /** What all workers advertise, for the table of another one. */
+  /** Yields the keys of all workers, to initialize a new worker's routing table. */
   *tableChanges(): Generator<TableChange> {
     for (const [key, values] of this.keys) {
       for (const [id, value] of values) yield { type: 'upserted', id, key, value }

@@ -23,14 +23,14 @@ function twoWorkers(tenants) {
   }
 }
 
-test('QuotaUse: idle workers exchange nothing, however many tenants have limits', () => {
+test('QuotaUse: idle workers exchange no updates, regardless of how many tenants have limits', () => {
   const { first, exchange } = twoWorkers(Array.from({ length: 3_000 }, (_, i) => tenant(`t${i}`)))
   expect(exchange()).toBe(0)
   first.openTunnel('t7', 'shop')
   expect([exchange(), exchange()]).toEqual([1, 0])
 })
 
-test('QuotaUse: what another worker uses counts until it ends, or that worker does', () => {
+test("QuotaUse: another worker's usage counts until it is released or that worker exits", () => {
   const { first, second, exchange, firstDies } = twoWorkers([tenant('acme')])
   const [close] = [first.openTunnel('acme', 'a'), first.openTunnel('acme', 'b')]
   exchange()
@@ -43,7 +43,7 @@ test('QuotaUse: what another worker uses counts until it ends, or that worker do
   expect(second.openTunnel('acme', 'd')).toBeTypeOf('function')
 })
 
-test('QuotaUse: a new limit counts what is open, in whichever worker it arrives first', () => {
+test('QuotaUse: a new limit counts existing tunnels, whichever worker receives it first', () => {
   const { first, second, exchange } = twoWorkers([tenant('acme', 0)])
   first.openTunnel('acme', 'a')
   expect(exchange()).toBe(0)
@@ -54,7 +54,7 @@ test('QuotaUse: a new limit counts what is open, in whichever worker it arrives 
   expect(second.openTunnel('acme', 'b')).toBe('connections')
 })
 
-test('QuotaUse: what ended while a tenant had no limit does not count later', () => {
+test('QuotaUse: a tunnel closed while its tenant had no limit does not count against a later limit', () => {
   const { first, second, exchange } = twoWorkers([tenant('acme', 1)])
   const close = first.openTunnel('acme', 'a')
   exchange()

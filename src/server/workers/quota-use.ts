@@ -1,16 +1,16 @@
 import type { TenantUse } from '../tenants/quotas.ts'
 
-/** What each worker has in use of the quotas of tenants. Workers tell and hear changes only. */
+/** Tracks each worker's usage of tenant quotas. Workers send and receive only changes. */
 export class QuotaUse {
-  /** By tenant, then by worker. A use of nothing has no entry. */
+  /** Usage by tenant id, then by worker id. Zero usage has no entry. */
   private readonly uses = new Map<string, Map<string, TenantUse>>()
 
-  /** The tenants of which any worker uses something. */
+  /** The tenants with nonzero usage in any worker. */
   get tenantIds(): string[] {
     return [...this.uses.keys()]
   }
 
-  /** Takes over what a worker uses now. Returns the ids of these tenants. */
+  /** Records a worker's current usage. Returns the ids of the updated tenants. */
   change(workerId: string, changed: readonly TenantUse[]): string[] {
     for (const use of changed) {
       const byWorker = this.uses.get(use.tenantId) ?? new Map<string, TenantUse>()
@@ -22,7 +22,7 @@ export class QuotaUse {
     return changed.map(({ tenantId }) => tenantId)
   }
 
-  /** A worker uses nothing any more. Returns the ids of the tenants that it used. */
+  /** Clears a worker's usage. Returns the ids of the affected tenants. */
   remove(workerId: string): string[] {
     const used = this.tenantIds.filter((id) => this.uses.get(id)?.has(workerId) === true)
     return this.change(
@@ -31,7 +31,7 @@ export class QuotaUse {
     )
   }
 
-  /** What all workers but one use of these tenants, added up. */
+  /** Returns the usage of the given tenants, summed over all workers except `workerId`. */
   without(workerId: string, tenantIds: readonly string[]): TenantUse[] {
     return tenantIds.map((tenantId) => {
       const uses = [...(this.uses.get(tenantId) ?? [])]

@@ -9,13 +9,13 @@ const UNUSABLE = [
   [`/tmp${'/.'.repeat(40)}`, 'too long for a socket'],
 ]
 
-test.each(UNUSABLE)('makeSocketFolder: after %s it takes the next place', async (place) => {
+test.each(UNUSABLE)('makeSocketFolder: skips %s and uses the next candidate', async (place) => {
   const folder = await makeSocketFolder([place, '/tmp'])
   onTestFinished(() => rmSync(folder, { recursive: true }))
   expect(dirname(folder)).toBe('/tmp')
   expect(statSync(folder).mode & 0o777).toBe(0o700)
 })
 
-test.each(UNUSABLE)('makeSocketFolder: with only %s it names the remedy', async (place, cause) => {
+test.each(UNUSABLE)('makeSocketFolder: given only %s, fails and suggests a fix', async (place, cause) => {
   await expect(makeSocketFolder([place])).rejects.toThrow(`${place} (${cause}); set TMPDIR`)
 })

@@ -4,18 +4,18 @@ import { join } from 'node:path'
 import { ListenError } from '../../net/socket/listen.ts'
 import { errorCode } from '../../std/errors.ts'
 
-/** macOS has 104 bytes for the path of a socket. The folder and the socket's name take 30. */
+/** macOS limits a socket path to 104 bytes. The subdirectory and socket names use 30 of them. */
 const PLACE_BYTES_MAX = 73
 
-/** Containers with a read-only root can still write to /dev/shm. */
+/** Includes /dev/shm, which stays writable in containers with a read-only root filesystem. */
 function systemPlaces(): string[] {
   return [...new Set([tmpdir(), '/dev/shm', '/tmp'])]
 }
 
 /**
- * Makes the folder for the Unix sockets of a node's processes, in the first place that takes it.
- * Only this user may enter it. Abstract sockets need no folder, but every user could connect to
- * them and get around the keys of the ports.
+ * Creates the directory for a node's Unix sockets under the first candidate that works. Only the
+ * current user can access it. Abstract sockets would need no directory, but any user could connect
+ * to them and bypass the ports' authentication.
  */
 export async function makeSocketFolder(places = systemPlaces()): Promise<string> {
   const failures = []
@@ -25,15 +25,15 @@ export async function makeSocketFolder(places = systemPlaces()): Promise<string>
       continue
     }
     try {
-      // oxlint-disable-next-line no-await-in-loop -- only the first that works is made
+      // oxlint-disable-next-line no-await-in-loop -- stop at the first success
       return await mkdtemp(join(place, 'piko-'))
     } catch (error) {
       failures.push(`${place} (${errorCode(error)})`)
     }
   }
-  const remedy = 'set TMPDIR to a folder that can be written to'
+  const remedy = 'set TMPDIR to a writable directory'
   throw new ListenError(
     'listen',
-    `workers: no place for sockets: ${failures.join(', ')}; ${remedy}`,
+    `workers: cannot create a socket directory: ${failures.join(', ')}; ${remedy}`,
   )
 }

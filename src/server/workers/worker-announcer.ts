@@ -5,8 +5,8 @@ import type { Announcer } from '../membership/membership.ts'
 import type { KeyChange } from './worker-messages.ts'
 
 /**
- * Tells the primary process what a worker has; that process is the member of the cluster. The
- * changes of one turn are one message.
+ * Sends a worker's gossip keys to the primary process, which is the cluster member. Changes made
+ * synchronously are batched into one message.
  */
 export class WorkerAnnouncer implements Announcer {
   private readonly table: ClusterTable

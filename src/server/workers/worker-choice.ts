@@ -12,7 +12,7 @@ interface WorkerChoiceParts {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** Which worker of this node gets what another node relayed to this worker. */
+/** Selects which of this node's workers handles a request that another node relayed to this one. */
 export class WorkerChoice {
   private readonly parts: WorkerChoiceParts
 
@@ -20,7 +20,10 @@ export class WorkerChoice {
     this.parts = parts
   }
 
-  /** Undefined: this one keeps it. It goes on only if this worker has no sound upstream for it. */
+  /**
+   * Returns the worker to forward the request to, or undefined to handle it here. A request is
+   * forwarded only if this worker has no suitable healthy upstream.
+   */
   workerFor({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
     const { registry } = this.parts
     const table = this.parts.table()
@@ -45,19 +48,25 @@ export class WorkerChoice {
     return chosen?.isWorker === true ? chosen : others[0]
   }
 
-  /** Whether another worker has an upstream that is not known to fail to reach its service. */
+  /**
+   * Returns whether another worker has a healthy upstream, meaning one not known to be failing to
+   * reach its service.
+   */
   hasSound(routeKey: RouteKey): boolean {
     const search = { triedNodes: NONE, healthyOnly: true }
     return this.parts.table().choose(routeKey, performance.now(), search)?.isWorker === true
   }
 
-  /** None of the worker's upstreams could reach its service. */
+  /** Records that none of the worker's upstreams could reach their service. */
   declined(worker: ClusterNode, routeKey: RouteKey): void {
     this.parts.table().serviceUnreachable(worker.id, routeKey, performance.now())
   }
 }
 
-/** The same worker for all requests of a login, whose connection only one agent has. */
+/**
+ * Picks a worker by rendezvous hashing. All requests of a connection-bound login (such as NTLM)
+ * must go to the same worker, because only one agent holds that connection.
+ */
 function workerOf(connectionId: string, workers: readonly ClusterNode[]): ClusterNode | undefined {
   const hash = hashText(connectionId)
   const scored = workers.map((worker) => {

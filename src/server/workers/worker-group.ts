@@ -4,16 +4,18 @@ import type { ConnectionTaker } from './connection-dispatch.ts'
 import type { PrimaryMethods, WorkerLoad, WorkerMethods } from './worker-messages.ts'
 import type { WorkerProcess } from '../../workers/worker-process.ts'
 
-/** A worker that serves. */
+/** A running worker, as tracked by the primary process. */
 export interface Worker {
   readonly id: string
-  /** Where it takes relay sessions of the others. */
+  /** Unix socket on which the worker accepts relay sessions from other workers. */
   readonly path: string
   readonly process: WorkerProcess<WorkerMethods, PrimaryMethods>
   readonly taker: ConnectionTaker
-  /** Grows with each change of settings that act at the start of a worker. */
+  /** Settings generation. Incremented whenever a setting changes that requires new workers. */
   readonly version: number
-  /** It sends its clients and listeners to the others, and gets no more. */
+  /**
+   * True while the worker drains its clients and listeners to other workers and gets no new ones.
+   */
   isRetiring: boolean
   load: WorkerLoad
 }
@@ -30,7 +32,7 @@ export const NO_LOAD: WorkerLoad = {
 type Body<Name extends keyof WorkerMethods> = Parameters<WorkerMethods[Name]>[0]
 type Result<Name extends keyof WorkerMethods> = Awaited<ReturnType<WorkerMethods[Name]>>
 
-/** The workers that serve, as one. */
+/** The set of running workers, with methods to broadcast to them and aggregate their state. */
 export class WorkerGroup {
   private readonly workers = new Map<string, Worker>()
 
@@ -38,7 +40,7 @@ export class WorkerGroup {
     this.workers.set(worker.id, worker)
   }
 
-  /** Whether it was one of them. */
+  /** Removes a worker. Returns false if it was not in the group. */
   remove(id: string): boolean {
     return this.workers.delete(id)
   }
@@ -69,7 +71,7 @@ export class WorkerGroup {
     }
   }
 
-  /** Divides so many tunnels among the workers, as each has of those that stay. */
+  /** Splits `count` tunnels among the workers in proportion to their non-draining tunnels. */
   *portions(count: number): Generator<readonly [Worker, number]> {
     const { stayingTunnels: all } = this.load
     let left = count
@@ -87,7 +89,10 @@ export class WorkerGroup {
     }
   }
 
-  /** The results of all. One that dies leaves its own out; rejects when one cannot respond. */
+  /**
+   * Calls a method on every worker and returns the results. Workers that die are left out, and any
+   * other failure rejects.
+   */
   async ask<Name extends keyof WorkerMethods>(
     call: Name,
     body: Body<Name>,
@@ -98,7 +103,7 @@ export class WorkerGroup {
     return fulfilled<Result<Name>>(Array.from(this.workers.values(), ask))
   }
 
-  /** The metrics of each worker that responds in time, by its id. */
+  /** Returns the metrics of each worker that responds in time, by worker id. */
   async metrics(): Promise<ReadonlyMap<string, Result<'metrics'>>> {
     const ask = async ({ id, process }: Worker) =>
       [id, await process.channel.ask('metrics', null, READ_MS)] as const
@@ -107,7 +112,7 @@ export class WorkerGroup {
   }
 }
 
-/** The values of the promises. Those of workers that died are left out. */
+/** Awaits all promises and returns their values, skipping calls whose worker died. */
 async function fulfilled<Value>(promises: readonly Promise<Value>[]): Promise<Value[]> {
   const results = await Promise.allSettled(promises)
   return results.flatMap((result) => {

@@ -8,51 +8,57 @@ import type { TenantUse } from '../tenants/quotas.ts'
 import type { ListenerName } from '../tunnels/expected-listeners.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 
-/** A key that a worker advertises; without a value it advertises the key no more. */
+/** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */
 export interface KeyChange {
   readonly key: string
   readonly value?: string | undefined
 }
 
-/** A change of the cluster, for the routing table of a worker. */
+/** A cluster change to apply to a worker's routing table. */
 export type TableChange =
   | PeerEvent
-  /** Another worker takes relay sessions at the Unix socket `path`. */
+  /** Announces another worker, which accepts relay sessions on the Unix socket `path`. */
   | { readonly type: 'worker'; readonly id: string; readonly path: string }
 
-/** What a worker needs to begin. */
+/** Everything a worker needs to start. */
 export interface WorkerOrders {
-  /** The settings of this worker (server/node/pool-traffic.ts). */
+  /** The worker's settings (see server/node/pool-traffic.ts). */
   readonly settings: object
   readonly nodeId: string
-  /** With it, workers resume each other's TLS sessions. */
+  /** Shared so that workers can resume each other's TLS sessions. */
   readonly ticketSecret: string
   /** The number of workers. */
   readonly count: number
-  /** The Unix sockets for relay sessions of this worker, and for the streams of the gossip port. */
+  /**
+   * Unix socket paths: `path` for relay sessions to this worker, and `gossipPath` for passing
+   * gossip streams to the primary process.
+   */
   readonly path: string
   readonly gossipPath: string
-  /** The node is drained: the worker sends listeners to other nodes. */
+  /** True if the node is draining, so the worker must send listeners to other nodes. */
   readonly isLeaving: boolean
 }
 
-/** What a worker has in hand, told once a second. */
+/** A worker's current load, reported once per second. */
 export interface WorkerLoad {
   readonly requests: number
   readonly streams: number
   readonly tunnels: number
-  /** Tunnels that were not asked to leave. */
+  /** Number of tunnels that have not been asked to move. */
   readonly stayingTunnels: number
-  /** See DialledListeners; how long ago a listener came that another node had asked to move. */
+  /**
+   * See DialledListeners. `movedHereAgoMs` is the time since a listener last arrived after another
+   * node asked it to move.
+   */
   readonly hasStuckListener: boolean
   readonly movedHereAgoMs: number
 }
 
-/** A connection that the primary process has accepted. */
+/** A connection that the primary process accepted and hands to a worker. */
 export interface HandedConnection {
   readonly id: number
   readonly port: SharedPort
-  /** The name of its TCP port (proxy/tcp-ports.ts), which counts as the proxy port. */
+  /** Name of the TCP port it arrived on (proxy/tcp-ports.ts), which counts as the proxy port. */
   readonly tcpPort?: string | undefined
 }
 
@@ -71,30 +77,33 @@ export interface WorkerDeparture {
   readonly withinMs: number
 }
 
-/** What the primary process calls in a worker. */
+/** The IPC methods that the primary process calls on a worker. */
 export interface WorkerMethods {
-  /** Builds the worker; when it resolves, connections may come. */
+  /** Initializes the worker. It can accept connections once this resolves. */
   begin(orders: WorkerOrders): Promise<void>
-  /** Comes with the socket, unless its client has gone already. */
+  /** Hands over a connection. The socket is attached unless the client has already disconnected. */
   take(connection: HandedConnection): void
   tableChanged(changes: readonly TableChange[]): void
   recordsChanged(records: readonly SharedRecord[]): void
-  /** What the other workers have in use of the quotas of these tenants, added up. */
+  /** Reports the other workers' combined quota usage for these tenants. */
   tenantsUsed(usage: readonly TenantUse[]): void
   reload(settings: object): void
-  /** Another worker has banned the address. */
+  /** Reports that another worker has banned a client IP. */
   banned(ban: PortBan): void
-  /** Another worker asked these listeners to dial again: they may come here. */
+  /** Reports that another worker asked these listeners to reconnect, so they may arrive here. */
   listenersAsked(listeners: readonly ListenerName[]): void
   /**
-   * Sends the clients and listeners of the worker to the others. Resolves when none is left, after
-   * `withinMs` at the latest.
+   * Drains the worker's clients and listeners to the other workers. Resolves when none remain, or
+   * after `withinMs` at the latest.
    */
   retire(withinMs: number): Promise<void>
-  /** The part of this worker in the result of a call (`merge` in calls/call.ts). */
+  /** Returns this worker's part of an RPC result (see `merge` in rpc/call.ts). */
   call(call: ProcessCall): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
-  /** The steps of NodeTraffic. */
+  /**
+   * This and the following methods mirror the steps of NodeTraffic. `sendListenersAway` maps to
+   * `drainTunnels`, and `cut` to `abort`.
+   */
   leave(body: null): void
   stay(body: null): void
   redial(why: NodeRedial): void
@@ -103,28 +112,28 @@ export interface WorkerMethods {
   sendListenersAway(departure: WorkerDeparture): Promise<void>
   cut(body: null): void
   close(body: null): Promise<void>
-  /** Ends the process. */
+  /** Exits the worker process. */
   end(body: null): void
 }
 
-/** What a worker calls in the primary process. */
+/** The IPC methods that a worker calls on the primary process. */
 export interface PrimaryMethods {
-  /** The connection has arrived: nothing was read from it before. */
+  /** Acknowledges a connection handoff. Sent before the worker reads from the connection. */
   taken(id: number): void
-  /** A connection of the proxy port belongs to the upstream port now. */
+  /** Reports that a proxy port connection has been handed to the upstream port. */
   moved(id: number): void
-  /** Connections have ended. */
+  /** Reports closed connections. */
   ended(ids: readonly number[]): void
   keysChanged(changes: readonly KeyChange[]): void
   happened(event: NewEvent): void
   banned(ban: PortBan): void
   loaded(load: WorkerLoad): void
-  /** The tenants whose use in this worker has changed. */
+  /** Reports the tenants whose usage in this worker has changed. */
   tenantsUsed(usage: readonly TenantUse[]): void
-  /** These listeners of the worker were asked to dial again, this node or another. */
+  /** Reports that this worker asked these listeners to reconnect, to this node or another. */
   listenersAsked(listeners: readonly ListenerName[]): void
-  /** The worker calls its own node. */
+  /** Runs an RPC that the worker sends to its own node. */
   call(call: ProcessCall): Promise<unknown>
-  /** Another node called this one. */
+  /** Forwards an RPC received from another node. */
   nodeCalled(call: { readonly call: CallPreamble; readonly body: unknown }): Promise<CallResponse>
 }

@@ -37,7 +37,7 @@ const beginning = (then: string): string =>
     if (call === 'end') process.exit(0)
   })`
 
-test('WorkerPool: a worker that dies is replaced, and five deaths are too many', async () => {
+test('WorkerPool: replaces a worker that dies, and gives up after five deaths', async () => {
   const { pool, logger } = poolOf(beginning('process.exit(3)'))
   await pool.start(NODE)
   expect((await pool.failed).message).toBe('five workers died within a minute')
@@ -46,19 +46,19 @@ test('WorkerPool: a worker that dies is replaced, and five deaths are too many',
   expect(deaths[0]?.fields).toMatchObject({ 'exit-code': 3 })
 })
 
-test('WorkerPool: a worker that cannot begin fails the start, and is not tried again', async () => {
+test('WorkerPool: fails to start, without retrying, if a worker cannot initialize', async () => {
   const { pool, logger } = poolOf('process.exit(4)')
   await expect(pool.start(NODE)).rejects.toThrow('the process ended before it responded')
   await eventually(() => expect(logger.messages).toEqual([]))
 })
 
-test('WorkerPool: what a process that crashes writes is in the log', async () => {
+test('WorkerPool: logs the output of a worker that crashes', async () => {
   const { pool, logger } = poolOf(beginning("throw new Error('out of order')"))
   await pool.start(NODE)
   await eventually(() => expect(logger.messages).toContain('Error: out of order'))
 })
 
-test('WorkerPool: a worker that cannot begin with new settings changes nothing', async () => {
+test('WorkerPool: stays unchanged if a worker cannot start with new settings', async () => {
   const { pool, logger } = poolOf(`process.on('message', ({ call, id, body }) => {
     if (call === 'begin' && body.settings.isBad) process.exit(5)
     if (call === 'begin') process.send({ id })
@@ -71,13 +71,13 @@ test('WorkerPool: a worker that cannot begin with new settings changes nothing',
   expect(logger.messages).toEqual(['worker started', 'worker started'])
 })
 
-test('WorkerPool: a call that a worker does not respond to ends at its deadline', async () => {
+test('WorkerPool: a call to an unresponsive worker times out', async () => {
   const { pool } = poolOf(beginning(''))
   await pool.start(NODE)
   await expect(pool.workers.ask('metrics', null, 1)).rejects.toMatchObject({ code: 'timeout' })
 })
 
-test('WorkerPool: the end of the grace period ends a worker that does not respond', async () => {
+test('WorkerPool: kills an unresponsive worker when the grace period expires', async () => {
   // It sends all the time, so it is not frozen.
   const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
   await pool.start(NODE)
@@ -87,7 +87,7 @@ test('WorkerPool: the end of the grace period ends a worker that does not respon
   expect(await closed).toEqual([])
 })
 
-test('WorkerPool: a connection that did not reach its worker is given out again', async () => {
+test('WorkerPool: dispatches a connection again if it did not reach its worker', async () => {
   const { pool } = poolOf(`let hasLostOne = false
   process.on('message', ({ call, id, body }, socket) => {
     if (call === 'end') process.exit(0)

@@ -28,7 +28,7 @@ export interface WorkerPoolOptions {
   readonly logger: Logger
 }
 
-/** The parts of the primary process that its workers use. */
+/** The components of the primary process that the worker pool depends on. */
 export interface PoolNode {
   readonly nodeId: string
   readonly ticketSecret: string
@@ -36,34 +36,34 @@ export interface PoolNode {
   readonly events: Pick<EventBus, 'emit'>
   readonly limits: Pick<NodeLimits, 'ban'>
   readonly calls: Pick<CallHandlers, 'respond' | 'run'>
-  /** The settings of a worker, as they are now. */
+  /** Returns the current worker settings. */
   readonly settings: () => object
   readonly records: () => readonly SharedRecord[]
-  /** Another node asks for a reconciliation of gossip. */
+  /** Handles a gossip sync stream opened by another node. */
   readonly syncAsked: (socket: Socket) => void
-  /** Whether listeners have to go to other nodes. */
+  /** Returns whether the node is draining, so that listeners must move to other nodes. */
   readonly isLeaving: () => boolean
-  /** How long a worker that is replaced may take. */
+  /** Returns the grace period for a worker that is being replaced. */
   readonly graceMs: () => number
 }
 
-/** How long a worker that was told to end may write its log and send its spans. */
+/** How long an exiting worker may take to flush its log and spans. */
 const END_MS = 5_000
 
-/** How long a worker may take to cut what is in flight, when the grace period is over. */
+/** How long a worker may take to abort in-flight traffic once the grace period has expired. */
 const CUT_MS = 2_000
 
 /**
- * The workers of a node, as the primary process sees them: it starts and replaces them, gives them
- * connections, and keeps them informed.
+ * Manages a node's workers from the primary process. Starts and replaces them, hands them
+ * connections, and keeps their state in sync.
  *
  *     clients, listeners, nodes ──▶ primary ─┬─ connections ──▶ worker ◀─┐
  *                                            └─ connections ──▶ worker ◀─┴─ relay sessions
  *
- * What the workers advertise is merged into what the node advertises.
+ * The gossip keys that the workers advertise are merged into the node's keys.
  */
 export class WorkerPool {
-  /** Those that serve. */
+  /** The running workers. */
   readonly workers = new WorkerGroup()
   private readonly options: WorkerPoolOptions
   private readonly dispatch = new ConnectionDispatch()
@@ -91,17 +91,17 @@ export class WorkerPool {
     return this.options.count
   }
 
-  /** Resolves when workers die so often that another start would not help. */
+  /** Resolves when workers crash so often that restarting them is pointless. */
   get failed(): Promise<Error> {
     return this.supervisor.failed
   }
 
-  /** Takes a connection that this process accepted (limits/node-limits.ts). */
+  /** The callback that hands an accepted connection to a worker (see limits/node-limits.ts). */
   get take(): ConnectionDispatch['accept'] {
     return this.dispatch.accept
   }
 
-  /** Resolves when all workers serve; rejects when one cannot. */
+  /** Starts all workers. Resolves when they are ready, and rejects if any fails to start. */
   async start(node: PoolNode): Promise<void> {
     this.node = node
     this.keys = new MergedKeys(node.announcer)
@@ -110,45 +110,47 @@ export class WorkerPool {
     await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
   }
 
-  /** Gossip reported a change of another node. */
+  /** Forwards a gossip event about another node to the workers. */
   peerChanged(event: PeerEvent): void {
     this.peers.apply(event)
     this.workers.tell('tableChanged', [event])
   }
 
-  /** Calls `ended` with the id of each worker that has ended. */
+  /** Registers a callback that is called with the id of each worker that exits. */
   onEnded(ended: (id: string) => void): void {
     this.processEnded.push(ended)
   }
 
-  /** Calls `leaving` before a worker ends in order, and waits for it. */
+  /** Registers a callback that is awaited before a retiring worker exits. */
   onLeaving(leaving: () => Promise<void>): void {
     this.processLeaving.push(leaving)
   }
 
   /**
-   * Starts a worker with changed settings, and then replaces the others one by one with `replace`.
-   * Rejects when the worker cannot begin: then nothing has changed.
+   * Starts one worker with new settings as a canary. The caller then replaces the others with
+   * `replaceOld`. Rejects, leaving everything unchanged, if the worker fails to start.
    */
   async tryOut(settings: object): Promise<void> {
-    // No worker has begun yet.
+    // The pool has not been started yet.
     if (this.node === undefined) return
     await this.launch({ settings, version: this.version + 1 })
     this.version += 1
   }
 
-  /** Replaces the workers that began before the last `tryOut`. Resolves when that is done. */
+  /** Replaces, one at a time, the workers started before the last `startCanary`. */
   async replaceOld(): Promise<void> {
     await this.roll.run(() => this.version)
   }
 
-  /** From now on a worker that ends is not replaced. */
+  /** Stops replacing workers that exit. */
   leave(): void {
     this.isEnding = true
     if (this.workers.isEmpty) this.dispatch.close()
   }
 
-  /** Ends what is in flight, and what waits for a worker. A worker that does not is killed. */
+  /**
+   * Aborts in-flight traffic and queued connections. Kills any worker that does not comply in time.
+   */
   cut(): void {
     for (const { process } of this.workers.all()) {
       process.channel.ask('cut', null, CUT_MS).catch(() => process.kill())
@@ -156,7 +158,7 @@ export class WorkerPool {
     this.dispatch.close()
   }
 
-  /** Ends the workers. Resolves when they have ended. */
+  /** Stops all workers and waits for them to exit. */
   async end(): Promise<void> {
     this.leave()
     this.workers.tell('end', null)
@@ -171,7 +173,7 @@ export class WorkerPool {
     return join(this.folder, 'gossip')
   }
 
-  /** Starts a worker. Rejects when it cannot begin; its process then ends. */
+  /** Starts a worker. If it fails to initialize, kills its process and rejects. */
   async launch({
     settings = this.node?.settings(),
     version = this.version,
@@ -211,7 +213,8 @@ export class WorkerPool {
       throw error
     }
     logger.info('worker started', { worker: id, pid: process.pid })
-    // Nothing can change between these lines, and the worker reads them in this order.
+    // These lines run synchronously, so the state is consistent, and the worker receives the
+    // messages in this order.
     this.workers.tell('tableChanged', [{ type: 'worker', id, path }])
     channel.tell('tableChanged', [...this.tableFor()])
     channel.tell('recordsChanged', records())
@@ -220,13 +223,14 @@ export class WorkerPool {
     this.dispatch.add(taker)
   }
 
-  /** Resolves when the worker has sent what it had to the others, and has ended. */
+  /** Drains a worker to the other workers and waits for it to exit. */
   async retire(worker: Worker): Promise<void> {
     const { taker, process } = worker
     const { channel } = process
     worker.isRetiring = true
     this.dispatch.leave(taker)
-    // Its listeners must not find their places under the limits of a tenant taken.
+    // Release the worker's quota usage now, so that its listeners do not hit their tenant's limits
+    // when they reconnect.
     this.tellUse(worker.id, this.use.remove(worker.id))
     const graceMs = this.node?.graceMs() ?? 0
     try {
@@ -239,7 +243,7 @@ export class WorkerPool {
     await process.endedWithin(END_MS)
   }
 
-  /** The use of these tenants has changed in one worker: the others hear of it. */
+  /** Notifies the other workers that one worker's usage for these tenants has changed. */
   private tellUse(workerId: string, tenantIds: readonly string[]): void {
     if (tenantIds.length === 0) return
     for (const { id, process } of this.workers.all()) {
@@ -265,7 +269,7 @@ export class WorkerPool {
       happened: (event) => void events.emit(event),
       banned: (ban) => {
         limits.ban(ban.port, ban.address)
-        // Only workers see the clients that proxies name.
+        // Only workers see the client IPs reported by proxies, so they must enforce the ban too.
         this.workers.tell('banned', ban, id)
       },
       loaded: (load) =>
@@ -283,7 +287,10 @@ export class WorkerPool {
     }
   }
 
-  /** `isReplacement`: it began because another one had died, and is tried again until it serves. */
+  /**
+   * Handles a worker exit. `isReplacement` means that the worker replaced one that died, in which
+   * case it is restarted even if it never became ready.
+   */
   private ended({ id, taker, isRetiring }: Worker, end: WorkerEnd, isReplacement: boolean): void {
     const { logger } = this.options
     const hasServed = this.workers.remove(id)
@@ -295,7 +302,7 @@ export class WorkerPool {
       for (const ended of this.processEnded) ended(id)
     }
     if (this.isEnding && this.workers.isEmpty) this.dispatch.close()
-    // One that cannot begin at the start, or with new settings, would not begin a moment later.
+    // Do not retry a worker that failed at startup or with new settings, since it would fail again.
     if (this.isEnding || isRetiring || (!hasServed && !isReplacement)) return
     this.supervisor.died(id, end, () => {
       if (this.isEnding) return
@@ -305,7 +312,7 @@ export class WorkerPool {
     })
   }
 
-  /** What a worker has to know that begins now. */
+  /** Yields the changes that initialize a new worker's routing table. */
   private *tableFor(): Generator<TableChange> {
     yield* this.peers.events()
     for (const { id, path } of this.workers.all()) yield { type: 'worker', id, path }
@@ -323,7 +330,7 @@ interface Peer {
   readonly keys: Map<string, string>
 }
 
-/** What gossip has told of the other nodes, for the routing table of a worker that begins. */
+/** Stores the gossiped state of other nodes, to initialize the routing table of a new worker. */
 class PeerFacts {
   private readonly peers = new Map<string, Peer>()
 
@@ -341,7 +348,7 @@ class PeerFacts {
     else peer.status = event.type
   }
 
-  /** The events that lead to the present state. */
+  /** Yields the events that reproduce the current state. */
   *events(): Generator<PeerEvent> {
     for (const [id, { address, status, keys }] of this.peers) {
       yield { type: 'joined', id, address }

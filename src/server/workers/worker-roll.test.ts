@@ -32,7 +32,7 @@ function workerOf(id: string, version: number): Worker {
   return { id, version, isRetiring: false } as Worker
 }
 
-test('WorkerRoll: a new worker begins before an old one ends, one after the other', async () => {
+test('WorkerRoll: replaces workers one at a time, starting each new worker before stopping an old one', async () => {
   const pool = new NamedPool()
   await pool.launch()
   const logger = new RecordingLogger()
@@ -41,14 +41,14 @@ test('WorkerRoll: a new worker begins before an old one ends, one after the othe
   expect(logger.messages).toEqual(['workers replaced'])
 })
 
-test('WorkerRoll: without old workers nothing happens, and nothing is said', async () => {
+test('WorkerRoll: does nothing and logs nothing if no worker is outdated', async () => {
   const pool = new NamedPool()
   const logger = new RecordingLogger()
   await new WorkerRoll(pool, logger).run(() => 0)
   expect([pool.steps, logger.messages]).toEqual([[], []])
 })
 
-test('WorkerRoll: it stops when a new worker cannot begin, and goes on the next time', async () => {
+test('WorkerRoll: stops if a new worker fails to start, and resumes on the next run', async () => {
   const pool = new NamedPool()
   pool.canLaunch = false
   const logger = new RecordingLogger()
@@ -61,7 +61,7 @@ test('WorkerRoll: it stops when a new worker cannot begin, and goes on the next 
   expect(pool.steps.filter((step) => step.startsWith('end'))).toEqual(['end old-1', 'end old-2'])
 })
 
-test('WorkerRoll: it ends with the node', async () => {
+test('WorkerRoll: stops when the node shuts down', async () => {
   const pool = new NamedPool()
   pool.endsAfter = 1
   await new WorkerRoll(pool, new RecordingLogger()).run(() => 1)

@@ -2,25 +2,26 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
 import type { Worker, WorkerGroup } from './worker-group.ts'
 
-/** The workers of a node, as far as a roll has to know them. */
+/** The part of WorkerPool that a rolling restart needs. */
 export interface RolledPool {
   readonly count: number
   readonly workers: Pick<WorkerGroup, 'all'>
   readonly isEnding: boolean
-  /** Starts a worker. Rejects when it cannot begin. */
+  /** Starts a worker. Rejects if it fails to initialize. */
   launch(): Promise<void>
-  /** Resolves when the worker has given away what it had, and has ended. */
+  /** Drains a worker and waits for it to exit. */
   retire(worker: Worker): Promise<void>
 }
 
 /**
- * Replaces the workers that began before settings changed which act at the start of a worker:
+ * Replaces outdated workers one at a time after a change to settings that apply only at worker
+ * startup:
  *
- *     start a new worker ──▶ an old one sends its clients and listeners to the others, and ends
+ *     start a new worker ──▶ drain an old worker's clients and listeners, then stop it
  *             ▲                                          │
- *             └───────────── while there is an old one ──┘
+ *             └───────── while old workers remain ───────┘
  *
- * So there is one worker more than usual at most.
+ * At most one extra worker runs at any time.
  */
 export class WorkerRoll {
   private readonly pool: RolledPool
@@ -32,7 +33,10 @@ export class WorkerRoll {
     this.logger = logger
   }
 
-  /** Replaces the workers with a lower `version`. A roll that has begun goes on with them. */
+  /**
+   * Replaces all workers with a lower `version`. If a restart is already running, it picks up the
+   * new version and this call returns immediately.
+   */
   async run(version: () => number): Promise<void> {
     if (this.isRunning || this.next(version()) === undefined) return
     this.isRunning = true

@@ -1,9 +1,9 @@
 import type { BoundOperation } from './operation.ts'
 
-/** The start of every path of the API. */
+/** Prefix of all API paths. */
 export const API_PREFIX = '/api/v1'
 
-/** An operation and the names in the path that was asked for. */
+/** A matched operation and the path parameters extracted from the request. */
 export interface FoundOperation {
   readonly operation: BoundOperation
   readonly names: readonly (readonly [name: string, text: string])[]
@@ -20,7 +20,10 @@ export class ApiRoutes {
     }))
   }
 
-  /** The operation, or the methods that the path has; none for an unknown path. */
+  /**
+   * Returns the matching operation. If there is none, returns the methods that the path supports,
+   * which is an empty list for an unknown path.
+   */
   find(method: string, pathname: string): FoundOperation | { methods: readonly string[] } {
     const path = pathname.slice(API_PREFIX.length)
     const methods = new Set<string>()
@@ -35,12 +38,12 @@ export class ApiRoutes {
   }
 }
 
-/** `/nodes/{id}` matches one segment for each name. */
+/** Compiles a path template such as `/nodes/{id}`. Each placeholder matches one path segment. */
 function patternOf(path: string): RegExp {
   return new RegExp(`^${path.replaceAll(/\{(\w+)\}/g, '(?<$1>[^/]+)')}$`)
 }
 
-/** Undefined when the percent-encoding is malformed. */
+/** Returns undefined if the percent-encoding is malformed. */
 function decoded(groups: Readonly<Record<string, string>>): [string, string][] | undefined {
   try {
     return Object.entries(groups).map(([name, text]) => [name, decodeURIComponent(text)])

@@ -25,19 +25,19 @@ test.each([
   [{ ...LOCAL, 'x-forwarded-for': '10.0.0.7' }, 403],
   [{ ...LOCAL, forwarded: 'for=10.0.0.7' }, 403],
   [{ ...LOCAL, via: '1.1 proxy' }, 403],
-])('callerError: without keys, a write with the fields %j gets %i', (headers, status) => {
+])('callerError: without authentication, a write with headers %j gets %i', (headers, status) => {
   expect(statusOf('write', headers)).toBe(status)
   expect(statusOf('local', headers)).toBe(status)
   expect(statusOf('read', headers)).toBe(200)
 })
 
-test('callerError: without keys, no caller of a public port is local', () => {
+test('callerError: without authentication, a non-loopback port allows reads but not writes', () => {
   const rules = { isOpen: true, isLoopbackPort: false }
   expect(statusOf('write', LOCAL, rules)).toBe(403)
   expect(statusOf('read', LOCAL, rules)).toBe(200)
 })
 
-test('callerError: with keys, the token has decided', () => {
+test('callerError: with authentication, a remote caller with an accepted token may write', () => {
   const rules = { isOpen: false, isLoopbackPort: false }
   expect(statusOf('write', { host: 'node-1:8002' }, rules)).toBe(200)
 })
@@ -53,7 +53,7 @@ test.each([
   [{ ...LOCAL, 'sec-fetch-site': 'same-site' }, 403],
   // A proxy with TLS has changed the host.
   [{ ...LOCAL, 'sec-fetch-site': 'same-origin', origin: 'https://piko.example' }, 200],
-])('callerError: a page with the fields %j gets %i', (headers, status) => {
+])('callerError: a browser request with headers %j gets %i', (headers, status) => {
   for (const isOpen of [true, false]) {
     expect(statusOf('read', headers, { isOpen, isLoopbackPort: true })).toBe(status)
   }
@@ -63,7 +63,7 @@ test.each([
   [LOCAL, false, /open to other machines.*also on its own machine: set admin\.bind_addr/],
   [{ host: 'node-1:8002' }, true, /another name than localhost: use localhost/],
   [{ ...LOCAL, via: '1.1 proxy' }, true, /came through a proxy/],
-])('callerError: the refusal of %j names its cause', (headers, isLoopbackPort, cause) => {
+])('callerError: the error for %j explains why the request was denied', (headers, isLoopbackPort, cause) => {
   const request = { headers, rawHeaders: Object.entries(headers).flat() }
   expect(callerError(request, 'write', { isOpen: true, isLoopbackPort })?.error).toMatch(cause)
 })
@@ -95,11 +95,11 @@ test.each([
   ['deep=yes', '400 deep must be true or false'],
   ['page=2', '400 the query has no "page"; known: q, limit, state, deep, ids'],
   ['__proto__=1', '400 the query has no "__proto__"; known: q, limit, state, deep, ids'],
-])('readParameters: %j gives %j', (query, values) => {
+])('readParameters: parses %j as %j', (query, values) => {
   expect(read(query)).toEqual(values)
 })
 
-test('readParameters: a parameter without a default is needed', () => {
+test('readParameters: a parameter without a default is required', () => {
   const values = readParameters({ jti: text('') }, [], 'the query')
   expect(values).toEqual(new ApiError(400, 'the query needs jti'))
 })

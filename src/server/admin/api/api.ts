@@ -29,14 +29,14 @@ export interface ApiOptions {
   readonly logger: Logger
 }
 
-/** A shared record of 64 KiB fits, with every character escaped. */
+/** Large enough for a 64 KiB shared record even if every character is escaped. */
 const BODY_BYTES_MAX = 512 * 1024
-/** `JSON.parse` reads any depth, but `JSON.stringify` throws when the call stack is full. */
+/** `JSON.parse` accepts any nesting depth, but `JSON.stringify` can overflow the call stack. */
 const BODY_DEPTH_MAX = 100
 
 type AuditFields = Readonly<Record<string, string>>
 
-/** A request to the API whose token was accepted. */
+/** An authenticated API request. */
 export interface AdmittedRequest {
   readonly request: LocalRequest
   readonly url: URL
@@ -44,11 +44,11 @@ export interface AdmittedRequest {
 }
 
 /**
- * The HTTP side of the API: finds the operation, checks the caller and the values, and writes the
- * result as JSON or as events.
+ * The HTTP layer of the admin API. Routes a request to its operation, authorizes the caller,
+ * validates the input, and returns the result as JSON or as server-sent events.
  *
- *     request ─▶ operation? ─▶ caller? ─▶ values? ─▶ respond ─▶ JSON
- *                   404, 405     403         400, 415            and an audit line for each write
+ *     request ─▶ route ─▶ authorize ─▶ validate ─▶ respond ─▶ JSON
+ *               404, 405     403       400, 415               plus an audit log line for each write
  */
 export class Api {
   private readonly options: ApiOptions
@@ -106,7 +106,7 @@ export class Api {
     }
   }
 
-  /** Who did what, from where, and with which outcome. */
+  /** Writes an audit log line with the caller, the action, the client IP and the outcome. */
   private audit(
     { operation, names }: FoundOperation,
     { request, identity }: AdmittedRequest,
@@ -125,7 +125,7 @@ export class Api {
   }
 }
 
-/** The parameters of an action, as the audit log names them. */
+/** Converts an operation's parameters to `target-*` audit log fields. */
 function targetFields(values: Readonly<Record<string, unknown>>): AuditFields {
   const named = Object.entries(values).filter(([, value]) => value !== undefined && value !== '')
   return Object.fromEntries(named.map(([name, value]) => [`target-${name}`, String(value)]))
@@ -144,7 +144,10 @@ function eventsOf(
   return operation.stream(asked, events) ?? { status: 200, fields: EVENT_FIELDS, stream }
 }
 
-/** Writes have a JSON body, if only `{}`; reads have none. */
+/**
+ * Reads and validates the request body. Writes always have a JSON body (at least `{}`), and reads
+ * have none.
+ */
 async function bodyOf(
   { scope, body }: DescribedOperation,
   request: LocalRequest,
@@ -156,7 +159,10 @@ async function bodyOf(
   return error === undefined ? value : new ApiError(400, error)
 }
 
-/** Reads the JSON of a request. The type is required: other sites' forms cannot send it. */
+/**
+ * Reads a JSON request body. Requiring the JSON content type prevents CSRF, because cross-site
+ * forms cannot send it.
+ */
 async function readJson(request: LocalRequest): Promise<unknown> {
   if (!/^application\/json\s*(?:;|$)/i.test(request.headers['content-type'] ?? '')) {
     return new ApiError(415, 'send JSON with content-type: application/json')
@@ -187,7 +193,7 @@ function routeRefusal(asked: string, methods: readonly string[]): Reply {
 }
 
 interface CallerRules {
-  /** Whether the port asks for no token. */
+  /** Whether the port has no authentication. */
   readonly isOpen: boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
@@ -204,9 +210,9 @@ const NOT_DIRECT =
   'another name than localhost: use localhost or 127.0.0.1 in the URL'
 
 /**
- * Why the caller may not use an operation of this scope; undefined when it may. Tokens were checked
- * before. Without keys every host that reaches the port is a caller, so that operations that show
- * requests or change something are for this machine only.
+ * Returns an error if the caller may not use an operation with this scope, otherwise undefined. Any
+ * token has already been verified. Without authentication, any host that can reach the port is a
+ * caller, so operations that expose requests or make changes are restricted to the local machine.
  */
 export function callerError(
   request: OriginRequest,
@@ -220,7 +226,7 @@ export function callerError(
   return new ApiError(403, `${cause}, or set admin.auth and send a token ${need}`)
 }
 
-/** The caller as the audit log names it. */
+/** Returns the audit log fields that identify the caller. */
 function callerFields({ grant, tenantId }: Identity): Readonly<Record<string, string>> {
   if (grant === undefined) return { caller: 'local' }
   const { subject, tokenId } = grant
@@ -234,8 +240,8 @@ function callerFields({ grant, tenantId }: Identity): Readonly<Record<string, st
 type Values = Readonly<Record<string, unknown>>
 
 /**
- * Parameters of a path or a query as values of their schemas, with defaults. Lists are separated by
- * commas.
+ * Parses and validates path or query parameters against their schemas, applying defaults. Lists are
+ * comma-separated.
  */
 export function readParameters(
   members: Members,
@@ -248,7 +254,7 @@ export function readParameters(
   }
   for (const [name, text] of texts) {
     const schema = Object.hasOwn(members, name) ? members[name] : undefined
-    // A name that is unknown stays text, and is refused below.
+    // An unknown parameter is kept as a string and rejected by the validation below.
     Object.defineProperty(values, name, {
       value: schema === undefined ? text : valueOf(schema.json, text),
       enumerable: true,
@@ -265,7 +271,7 @@ function valueOf({ type, items = {} }: JsonSchema, text: string): unknown {
     case 'number':
       return text.trim() === '' ? Number.NaN : Number(text)
     case 'boolean':
-      // `?flag` alone means true.
+      // A bare `?flag` means true.
       return text === '' || text === 'true' ? true : text === 'false' ? false : text
     case 'array':
       return text === '' ? [] : text.split(',').map((part) => valueOf(items, part))

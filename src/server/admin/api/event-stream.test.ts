@@ -30,7 +30,7 @@ function opened() {
   return { response, events }
 }
 
-test('EventStream: events have an id, a type and JSON', () => {
+test('EventStream: writes each event with its id, type and JSON data', () => {
   const { response, events } = opened()
   events.send({ data: { a: 'x\ny' } })
   events.send({ id: '7', type: 'node.left', data: 1 })
@@ -40,7 +40,7 @@ test('EventStream: events have an id, a type and JSON', () => {
   )
 })
 
-test('EventStream: a silent stream has a heartbeat, until its client is gone', () => {
+test('EventStream: sends heartbeats on an idle stream until the client disconnects', () => {
   vi.useFakeTimers()
   const { response, events } = opened()
   vi.advanceTimersByTime(30_000)
@@ -54,7 +54,7 @@ test('EventStream: a silent stream has a heartbeat, until its client is gone', (
   vi.useRealTimers()
 })
 
-test('EventStream: a reader that is too slow is told so, and cut', () => {
+test('EventStream: notifies and disconnects a client that reads too slowly', () => {
   vi.useFakeTimers()
   const { response, events } = opened()
   const closed = vi.fn<() => void>()

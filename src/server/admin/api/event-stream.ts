@@ -1,37 +1,37 @@
 import type { Writable } from 'node:stream'
 
-/** A proxy or a browser would take a longer silence for a dead connection. */
+/** Proxies and browsers may treat a connection that is idle for longer as dead. */
 const HEARTBEAT_MS = 15_000
 
-/** Bytes that may wait for a slow reader. */
+/** Maximum number of bytes buffered for a slow client. */
 const WAITING_BYTES_MAX = 1024 * 1024
 
-/** How long a reader that was cut off has for what was sent before. */
+/** How long a client that is disconnected for being slow gets to read the buffered events. */
 const LAST_WORDS_MS = 5_000
 
-/** The head of a response with events. */
+/** Response headers for an event stream. */
 export const EVENT_FIELDS = {
   'content-type': 'text/event-stream',
   'cache-control': 'no-store',
-  // nginx would hold events back until its buffer is full.
+  // Otherwise nginx holds events back until its buffer is full.
   'x-accel-buffering': 'no',
 } as const
 
-/** An event for the client; `id` comes back as `Last-Event-ID` when the client connects anew. */
+/** A server-sent event. The client returns `id` in `Last-Event-ID` when it reconnects. */
 export interface StreamedEvent<Data> {
   readonly id?: string
-  /** The event's type for `EventSource`; without it `message`. */
+  /** The event type seen by `EventSource`. Defaults to `message`. */
   readonly type?: string
   readonly data: Data
 }
 
 /**
- * Server-sent events on one response (WHATWG HTML §9.2). A reader that is too slow gets the event
- * `slow` and is cut: it never holds more than a fixed amount of memory. `EventSource` then connects
- * again with the id of the last event that it has read.
+ * Writes server-sent events (WHATWG HTML §9.2) to a response. To bound memory use, a client that
+ * reads too slowly is sent a `slow` event and disconnected. `EventSource` then reconnects with the
+ * id of the last event it read.
  */
 export class EventStream<Data> {
-  /** The id of the last event that the client has seen, from an earlier connection. */
+  /** The id of the last event that the client received on a previous connection. */
   readonly lastEventId: string | undefined
   private readonly body: Writable
   private readonly heartbeat: NodeJS.Timeout
@@ -42,7 +42,7 @@ export class EventStream<Data> {
     this.lastEventId = lastEventId
     this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_MS)
     body.once('close', () => this.stop())
-    // Some clients and proxies wait for the first bytes of a body.
+    // Send a comment right away, because some clients and proxies wait for the first body bytes.
     body.write(':\n\n')
   }
 
@@ -52,12 +52,17 @@ export class EventStream<Data> {
     this.write(`${idLine}${typeLine}data: ${JSON.stringify(data)}\n\n`)
   }
 
-  /** Tells the client what to send as `Last-Event-ID`, also if no event ever comes. */
+  /**
+   * Sets the id that the client sends as `Last-Event-ID` on reconnect, without sending an event.
+   */
   mark(id: string): void {
     this.write(`id: ${id}\n\n`)
   }
 
-  /** Resolves when the client has read what was sent, or is gone: for senders that can wait. */
+  /**
+   * Resolves when the write buffer has drained or the client has disconnected. For senders that can
+   * honor backpressure.
+   */
   async drained(): Promise<void> {
     const { body } = this
     if (!this.isOpen || !body.writableNeedDrain) return
@@ -70,7 +75,7 @@ export class EventStream<Data> {
     })
   }
 
-  /** Calls `closed` when the client is gone or cut off; at once if it is. */
+  /** Calls `closed` when the stream closes, or immediately if it is already closed. */
   onClose(closed: () => void): void {
     if (this.isOpen) this.body.once('close', closed)
     else closed()

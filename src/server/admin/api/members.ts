@@ -3,54 +3,55 @@ import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { ApiError } from './operation.ts'
 import { flag, integer, list, mayBeEmpty, object, optional, text } from './schema.ts'
 
-/** Members of documents and parameters that the operations of several features have. */
+/** Response properties and parameters shared by the operations of several features. */
 
-export const missingNode = object('MissingNode', 'A node whose part is missing in the response.', {
-  id: text('The node.'),
-  error: text('Why it did not respond.'),
+export const missingNode = object('MissingNode', 'A node whose data is missing from the response.', {
+  id: text('The node id.'),
+  error: text('Why the node did not respond.'),
 })
 
-/** The members of the response to a write of a shared record. */
+/** Response properties common to all writes of a shared record. */
 export const WRITTEN = {
-  durable: flag('Whether it is in the database, or in the `state_dir` of the responding node.'),
+  durable: flag("Whether the change was persisted to the database or to the responding node's `state_dir`."),
   missing_nodes: optional(
     list(
-      'Nodes that do not enforce it yet; missing when all do. They fetch it later.',
+      'Nodes that do not enforce the change yet and will fetch it later. Omitted if all ' +
+        'nodes have it.',
       missingNode,
     ),
   ),
   warnings: optional(
-    list('Why it may have less effect than it should; mostly missing.', text('A reason.')),
+    list('Reasons why the change may not have its full effect. Usually omitted.', text('A warning.')),
   ),
 }
 
-export const pageLimit = integer('How many to return at most.', {
+export const pageLimit = integer('Maximum number of items to return.', {
   minimum: 1,
   maximum: 1_000,
   default: 100,
 })
 
 export const pageCursor = optional(
-  mayBeEmpty(text('`next` of the previous response.', { maxLength: 1_024 })),
+  mayBeEmpty(text('Pagination cursor: the `next` value from the previous response.', { maxLength: 1_024 })),
 )
 
-/** An endpoint as requests to the API name it. */
+/** Identifies an endpoint in an API request. */
 export interface EndpointName {
   readonly id: string
   readonly tenant: string
 }
 
-/** The parameters of an operation on one endpoint: `/endpoints/{id}/…?tenant=`. */
+/** Parameters for an operation on a single endpoint: `/endpoints/{id}/…?tenant=`. */
 export const ENDPOINT_PARAMETERS = {
-  params: { id: text('The name of the endpoint.', { maxLength: 255 }) },
-  query: { tenant: mayBeEmpty(text('Its tenant.', { default: '' })) },
+  params: { id: text('The endpoint name.', { maxLength: 255 }) },
+  query: { tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })) },
 }
 
 export function unknownTenant(id: string): ApiError {
   return new ApiError(404, `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`)
 }
 
-/** Why there can be no such endpoint; undefined when there can. */
+/** Returns an error if the tenant is unknown or the endpoint id is invalid, otherwise undefined. */
 export function endpointError(
   tenants: TenantDirectory,
   tenantId: string,

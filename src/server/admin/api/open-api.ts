@@ -5,21 +5,21 @@ import { object, text, type JsonSchema, type Members } from './schema.ts'
 type Json = Readonly<Record<string, unknown>>
 
 const SCOPES: Readonly<Record<Scope, string>> = {
-  read: 'Needs a token that reads, where `admin.auth` has keys.',
+  read: 'Requires a token with read access if `admin.auth` is configured.',
   local:
-    'Needs a token that reads. Where `admin.auth` has no keys, only programs on the machine of ' +
-    'the node may use it, and `admin.bind_addr` has to be a loopback address.',
+    'Requires a token with read access. If `admin.auth` is not configured, only clients on ' +
+      "the node's machine may call it, and `admin.bind_addr` must be a loopback address.",
   write:
-    'Needs a token with the claim `piko.admin: write`, and leaves a line in the log. Where ' +
-    '`admin.auth` has no keys, only programs on the machine of the node may use it, and ' +
-    '`admin.bind_addr` has to be a loopback address.',
+    'Requires a token with the claim `piko.admin: write`, and is recorded in the audit log. ' +
+      "If `admin.auth` is not configured, only clients on the node's machine may call it, and " +
+      '`admin.bind_addr` must be a loopback address.',
 }
 
-const errorSchema = object('Error', 'Why a request was refused.', {
-  error: text('What is wrong, and what to do about it.'),
+const errorSchema = object('Error', 'Describes why a request was rejected.', {
+  error: text('What went wrong and how to fix it.'),
 })
 
-/** The OpenAPI document (3.1) of the operations. */
+/** Builds the OpenAPI 3.1 document for the operations. */
 export function openApiDocument(operations: readonly DescribedOperation[]): Json {
   const components = new Components()
   const paths: Record<string, Record<string, Json>> = {}
@@ -34,8 +34,8 @@ export function openApiDocument(operations: readonly DescribedOperation[]): Json
       title: 'Piko',
       version: 'v1',
       description:
-        'The API of the admin port. Any node answers for the whole cluster. Members may be added ' +
-        'to responses; the others keep their meaning.',
+        'The Piko admin API. Any node answers for the whole cluster. New properties may be ' +
+          'added to responses, but existing properties keep their meaning.',
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [
@@ -48,7 +48,7 @@ export function openApiDocument(operations: readonly DescribedOperation[]): Json
     paths,
     components: {
       securitySchemes: { token: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' } },
-      responses: { Error: { description: 'The request was refused.', content: errors } },
+      responses: { Error: { description: 'The request was rejected.', content: errors } },
       schemas: components.schemas,
     },
   }
@@ -58,7 +58,7 @@ function operationJson(operation: DescribedOperation, components: Components): J
   const { id, scope, summary, description, params = {}, query = {}, body, response } = operation
   const type = operation.isStream ? 'text/event-stream' : 'application/json'
   const about = operation.isStream
-    ? 'Server-sent events; the data of each is JSON of this schema.'
+    ? 'Server-sent events. The data of each event is JSON matching this schema.'
     : (response.json.description ?? summary)
   return {
     operationId: id,
@@ -96,13 +96,13 @@ function parametersJson(members: Members, place: 'path' | 'query'): Json[] {
 }
 
 /**
- * Schemas with a title, each written once. They allow further members, which later versions may
- * add to a response.
+ * Collects titled schemas as reusable OpenAPI components. They allow additional properties, because
+ * later versions may add properties to a response.
  */
 class Components {
   readonly schemas: Record<string, Json> = {}
 
-  /** The schema with a reference in place of each part that has a title. */
+  /** Returns the schema with every titled subschema replaced by a `$ref`. */
   refer(schema: JsonSchema): Json {
     const { title, additionalProperties, ...rest } = schema
     const { items, properties } = rest

@@ -6,16 +6,16 @@ import type { EventStream } from './event-stream.ts'
 import type { Input, Inputs, Members, MembersOf, Schema } from './schema.ts'
 
 /**
- * The permission that an operation needs.
+ * The permission that an operation requires.
  *
- *     scope   admin.auth with keys              admin.auth without keys
- *     read    a token that reads                every caller
- *     local   a token that reads                callers on this machine
- *     write   the claim `piko.admin: write`     callers on this machine
+ *     scope   with admin.auth                        without admin.auth
+ *     read    a token with read access               any caller
+ *     local   a token with read access               callers on this machine
+ *     write   a token with `piko.admin: write`       callers on this machine
  */
 export type Scope = 'read' | 'local' | 'write'
 
-/** A request with values that fit the schemas of its operation. */
+/** A request whose input has been validated against the operation's schemas. */
 export interface ApiRequest<
   Params extends Members = Members,
   Query extends Members = Members,
@@ -24,13 +24,13 @@ export interface ApiRequest<
   readonly params: MembersOf<Params>
   readonly query: MembersOf<Query>
   readonly body: Body
-  /** Whether the caller may also use the operations of the scope `write`. */
+  /** Whether the caller may also use operations with the `write` scope. */
   readonly mayWrite: boolean
-  /** Ends when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
 }
 
-/** An operation cannot do what was asked: the response has this status and text. */
+/** An operation's error result, with the HTTP status and error message of the response. */
 export class ApiError {
   readonly status: number
   readonly error: string
@@ -41,22 +41,24 @@ export class ApiError {
   }
 }
 
-/** The facts of an operation, for routing and for the OpenAPI document. */
+/** The metadata of an operation, used for routing and for the OpenAPI document. */
 export interface OperationFacts<Params extends Members, Query extends Members, Body> {
-  /** `operationId`: unique, and the name of the generated client's method. */
+  /** The unique `operationId`, which is also the method name in the generated client. */
   readonly id: string
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
-  /** Below `/api/v1`; each `{name}` is one of `params`, and never empty. */
+  /**
+   * Path relative to `/api/v1`. Each `{name}` placeholder is one of `params` and is never empty.
+   */
   readonly path: string
   readonly scope: Scope
-  /** One line: what the operation does. */
+  /** A one-line description of the operation. */
   readonly summary: string
   readonly description?: string
   readonly params?: Params
   readonly query?: Query & Inputs
-  /** The JSON that the request has to have. */
+  /** Schema of the required JSON request body. */
   readonly body?: Input<Body>
-  /** The fields of the audit log about the body, which may hold secrets. */
+  /** Selects which parts of the body go into the audit log, since the body may contain secrets. */
   auditFields?(body: Body): Readonly<Record<string, string>>
 }
 
@@ -80,7 +82,7 @@ interface Streaming<
   Query extends Members,
   Event,
 > extends OperationFacts<Params, Query, undefined> {
-  /** The data of each event. */
+  /** Schema of each event's data. */
   readonly event: Schema<Event>
   /** Sends events until the stream closes. */
   readonly stream: (
@@ -90,25 +92,25 @@ interface Streaming<
   ) => ApiError | undefined
 }
 
-/** An operation as the OpenAPI document describes it. */
+/** An operation as described in the OpenAPI document. */
 export interface DescribedOperation extends OperationFacts<Members, Members, unknown> {
   readonly response: Schema
-  /** The responses of a stream are events. */
+  /** Whether the response is a stream of server-sent events. */
   readonly isStream: boolean
 }
 
-/** An operation of the API. `Source` is the part of the node that it needs. */
+/** An API operation. `Context` is the set of node services that the operation depends on. */
 export interface Operation<in Source> extends DescribedOperation {
   readonly bind: (source: Source) => BoundOperation
 }
 
-/** An operation of a running node. */
+/** An operation bound to the services of a running node. */
 export interface BoundOperation extends DescribedOperation {
   readonly respond: (request: ApiRequest) => unknown
   readonly stream: (request: ApiRequest, events: EventStream<unknown>) => ApiError | undefined
 }
 
-/** An operation with one JSON document as its response. */
+/** Defines an operation that responds with a single JSON document. */
 export function operation<Source, Result, Params extends Members, Query extends Members, Body>(
   facts: Responding<Source, Params, Query, Body, Result>,
 ): Operation<Source> {
@@ -129,7 +131,7 @@ export function operation<Source, Result, Params extends Members, Query extends 
   }
 }
 
-/** An operation that sends events (text/event-stream) until the client leaves. */
+/** Defines an operation that streams events (text/event-stream) until the client disconnects. */
 export function eventOperation<Source, Event, Params extends Members, Query extends Members>(
   facts: Streaming<Source, Params, Query, Event>,
 ): Operation<Source> {
@@ -157,15 +159,18 @@ const RECORD_STATUS = {
   minority: 503,
 } as const satisfies Record<RecordErrorCode, number>
 
-/** The response to a write or a call that failed. Any other error is thrown again. */
+/** Converts a failed record write or RPC to an ApiError. Rethrows any other error. */
 function refusalOf(error: unknown): ApiError {
   if (error instanceof RecordError) return new ApiError(RECORD_STATUS[error.code], error.message)
   if (!(error instanceof NodeCallError)) throw error
-  // `failed`: the node has responded that it cannot.
+  // `failed` means that the remote node responded with an error.
   return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
 }
 
-/** Refuses a write that nodes without the feature would misread, while the cluster has one. */
+/**
+ * Returns an error if a reachable peer lacks `feature`. Guards writes that older nodes would
+ * misinterpret.
+ */
 export function olderNodeError(
   table: ClusterTable,
   feature: NodeFeature,

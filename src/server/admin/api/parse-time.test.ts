@@ -10,7 +10,7 @@ test.each([
   ['2028-02-29 12:00:00z', '2028-02-29T12:00:00.000Z'],
   ['2028-12-01T12:00+0530', '2028-12-01T06:30:00.000Z'],
   ['2028-12-01', '2028-12-01T00:00:00.000Z'],
-])('parseTime: %s is %s', (text, time) => {
+])('parseTime: parses %s as %s', (text, time) => {
   expect(parseTime(text)).toBe(Date.parse(time))
 })
 
@@ -28,6 +28,6 @@ test.each([
   '2028-12-01T24:00:00Z',
   '2028-12-01T12:00:00Z\n',
   '',
-])('parseTime: %j is refused', (text) => {
+])('parseTime: rejects %j', (text) => {
   expect(parseTime(text)).toBeUndefined()
 })

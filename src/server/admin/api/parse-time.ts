@@ -3,13 +3,14 @@ const CLOCK = String.raw`([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d|60)(\.\d+)?)?`
 const ZONE = String.raw`(?:Z|([+-])([01]\d|2[0-3]):?([0-5]\d))`
 const TIME = new RegExp(`^${DATE}(?:[T ]${CLOCK}${ZONE})?$`, 'i')
 
-/** What `parseTime` takes, for errors. */
+/** Describes the format that `parseTime` accepts, for use in error messages. */
 export const TIME_FORM = 'a time with its zone (RFC 3339), as in 2027-01-31T12:00:00Z'
 
 /**
- * A time of RFC 3339 §5.6 in milliseconds since 1970; a date alone begins in UTC. The seconds and
- * the colon of the zone may be missing. Undefined for all that `Date.parse` would guess at:
- * `01.12.2028`, a time without a zone, 30 February.
+ * Parses an RFC 3339 §5.6 timestamp into Unix time in ms. A bare date means midnight UTC. The
+ * seconds and the colon in the UTC offset are optional. Returns undefined for input that
+ * `Date.parse` would have to guess at, such as `01.12.2028`, a time without an offset, or February
+ * 30.
  */
 export function parseTime(text: string): number | undefined {
   const [, date, ...parts] = TIME.exec(text) ?? []

@@ -1,4 +1,4 @@
-/** The part of JSON Schema (2020-12, as in OpenAPI 3.1) that the API uses. */
+/** The subset of JSON Schema (2020-12, as in OpenAPI 3.1) that the API uses. */
 export interface JsonSchema {
   readonly title?: string
   readonly description?: string
@@ -8,7 +8,7 @@ export interface JsonSchema {
   readonly enum?: readonly string[]
   readonly minimum?: number
   readonly maximum?: number
-  /** 1: the text needs a character that is not a blank. */
+  /** If set, the string must contain at least one non-whitespace character. */
   readonly minLength?: 1
   readonly maxLength?: number
   readonly default?: string | number | boolean
@@ -23,7 +23,10 @@ export interface JsonSchema {
 
 declare const VALUE: unique symbol
 
-/** A JSON Schema that carries the type of its values, so that code and document cannot differ. */
+/**
+ * A JSON Schema tagged with its TypeScript type, which keeps the code and the OpenAPI document in
+ * sync.
+ */
 export interface Schema<out Value = unknown> {
   readonly json: JsonSchema
   readonly isOptional?: boolean
@@ -31,8 +34,9 @@ export interface Schema<out Value = unknown> {
 }
 
 /**
- * A schema that says what an empty value means, as all that a request carries must. Numbers, flags,
- * words and times are never empty. Texts, lists and tables get `nonEmpty` or `mayBeEmpty`.
+ * A schema that may be used for request input because it defines how empty values are handled.
+ * Numbers, booleans, enums and timestamps are never empty. Strings, lists and maps must be wrapped
+ * in `nonEmpty` or `mayBeEmpty`.
  */
 export interface Input<out Value = unknown> extends Schema<Value> {
   readonly isInput: true
@@ -40,7 +44,7 @@ export interface Input<out Value = unknown> extends Schema<Value> {
 
 export type Inputs = Readonly<Record<string, Input>>
 
-/** A member that may be missing. */
+/** Schema of an optional property. */
 export interface Optional<out Value> extends Schema<Value> {
   readonly isOptional: true
 }
@@ -53,7 +57,7 @@ type OptionalNames<Of extends Members> = {
   [Name in keyof Of]: Of[Name] extends Optional<unknown> ? Name : never
 }[keyof Of]
 
-/** The value of an object with these members. */
+/** The TypeScript type of an object with the given property schemas. */
 export type MembersOf<Of extends Members> = {
   readonly [Name in Exclude<keyof Of, OptionalNames<Of>>]: ValueOf<Of[Name]>
 } & { readonly [Name in OptionalNames<Of>]?: ValueOf<Of[Name]> | undefined }
@@ -67,15 +71,15 @@ export function text(
   return { json: { type: 'string', description, ...limits } }
 }
 
-/** A time as text (RFC 3339). */
+/** Schema for an RFC 3339 timestamp. */
 export function time(description: string): Input<string> {
   return { isInput: true, json: { type: 'string', format: 'date-time', description } }
 }
 
-/** A Date holds no time further from 1970 than this, but an imported record may. */
+/** The largest offset from the Unix epoch that a Date can hold. Imported records may exceed it. */
 const DATE_MAX_MS = 8.64e15
 
-/** The value of a `time`, from milliseconds since 1970. */
+/** Formats Unix time in ms as the value for a `time` schema. */
 export function timeText(timeMs: number): string {
   return new Date(Math.max(-DATE_MAX_MS, Math.min(timeMs, DATE_MAX_MS))).toISOString()
 }
@@ -92,7 +96,7 @@ export function flag(description: string): Input<boolean> {
   return { isInput: true, json: { type: 'boolean', description } }
 }
 
-/** One of several words. */
+/** Schema for a string enum. */
 export function word<const Words extends readonly string[]>(
   description: string,
   words: Words,
@@ -106,7 +110,7 @@ export function list<Item>(description: string, item: Schema<Item>): Schema<read
   return { json: { type: 'array', description, items: item.json } }
 }
 
-/** An object whose names are data, such as labels. */
+/** Schema for a map with arbitrary keys, such as labels. */
 export function table<Value>(
   description: string,
   value: Schema<Value>,
@@ -114,7 +118,7 @@ export function table<Value>(
   return { json: { type: 'object', description, additionalProperties: value.json } }
 }
 
-/** An object with known members. `title` names it in the OpenAPI document. */
+/** Schema for an object with fixed properties. `title` is its name in the OpenAPI document. */
 export function object<Of extends Members>(
   title: string,
   description: string,
@@ -125,7 +129,7 @@ export function object<Of extends Members>(
   return { json, ...(isInput && { isInput }) } as Input<MembersOf<Of>> as never
 }
 
-/** An object without a title, for parameters. */
+/** Builds an untitled object schema, as used for parameters. */
 export function membersJson(members: Members): JsonSchema {
   const entries = Object.entries(members)
   const required = entries.filter(([, { isOptional }]) => isOptional !== true)
@@ -142,14 +146,18 @@ export function optional<Of extends Schema>(schema: Of): Of & { readonly isOptio
 }
 
 /**
- * An empty value is refused, and so is an empty member of a list or table. Clients send such values
- * when a variable is not set, so this is for all that restricts access or the reach of a write.
+ * Rejects an empty value, including an empty element of a list or map. Clients often send these
+ * when a variable is unset, so use this for any input that restricts access or limits the scope of
+ * a write.
  */
 export function nonEmpty<Value>({ json }: Schema<Value>): Input<Value> {
   return { isInput: true, json: withMinimum(json) }
 }
 
-/** An empty value permits no more than any other, or the operation refuses it by itself. */
+/**
+ * Allows an empty value. Use this only if an empty value grants no more than any other value, or if
+ * the operation rejects it itself.
+ */
 export function mayBeEmpty<Value>({ json }: Schema<Value>): Input<Value> {
   return { isInput: true, json }
 }

@@ -8,7 +8,7 @@ import { settingsMembers } from './settings-members.ts'
 
 const help = 'Help.'
 
-test('settingsMembers: each setting has its name of YAML, its type and its help', () => {
+test('settingsMembers: each setting keeps its YAML name, type and help text', () => {
   const settings = section({
     id: text({ help, required: true }),
     leewayMs: duration({ help, default: '0' }),
@@ -28,7 +28,7 @@ test('settingsMembers: each setting has its name of YAML, its type and its help'
   })
 })
 
-test('settingsMembers: files, sections and the settings that are left out are no members', () => {
+test('settingsMembers: omits file paths, nested sections and excluded settings', () => {
   const settings = section({
     ...orFile('key', text({ help })),
     rootCas: path({ help }),

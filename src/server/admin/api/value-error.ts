@@ -2,8 +2,8 @@ import { parseTime, TIME_FORM } from './parse-time.ts'
 import type { JsonSchema } from './schema.ts'
 
 /**
- * The error in a value that a client sent, in words that name the place; undefined when it
- * fits the schema. `at` is the name of the value.
+ * Validates a client-supplied value against a schema. Returns an error message that says where the
+ * problem is, or undefined if the value is valid. `location` names the value in the message.
  */
 export function valueError(schema: JsonSchema, value: unknown, at: string): string | undefined {
   if (isRefusedEmpty(schema, value)) return `${at} has no value: it must not be empty`
