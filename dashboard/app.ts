@@ -6,14 +6,14 @@ import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
 import { Router } from './router.ts'
 
-/** What all parts of the page share. */
+/** Application state shared by all components. */
 export class App {
   readonly api: ApiClient
   readonly documents: LiveDocuments
   readonly router = new Router()
-  /** The time on the node, each second. */
+  /** The current time according to the node's clock, updated every second. */
   readonly nowMs = signal(Date.now())
-  /** How the port lets people in, and who is logged in; undefined until the node has told. */
+  /** The admin port's sign-in methods and the signed-in user. Undefined until loaded. */
   readonly signIn = signal<SignInDocument | undefined>(undefined)
 
   constructor(api: ApiClient) {
@@ -25,14 +25,14 @@ export class App {
     }, 1_000)
   }
 
-  /** An older node has no such document, and takes tokens only. */
+  /** Loads `signIn`. Older nodes don't serve sign-in.json and only support tokens. */
   async readSignIn(): Promise<void> {
     const read = fetch('sign-in.json').then(async (got) => (got.ok ? got.json() : undefined))
     const told = (await read.catch(() => undefined)) as SignInDocument | undefined
     this.signIn.value = told ?? this.signIn.value ?? { takes_tokens: true }
   }
 
-  /** Signs in, or out with ''. */
+  /** Signs in with a token, or signs out if `token` is empty. */
   useToken(token: string): void {
     this.api.setToken(token)
     this.documents.refresh()
@@ -43,27 +43,27 @@ export const AppContext = createContext<App | undefined>(undefined)
 
 export function useApp(): App {
   const app = useContext(AppContext)
-  if (app === undefined) throw new Error('this part is outside of the page')
+  if (app === undefined) throw new Error('useApp was called outside of an AppContext provider')
   return app
 }
 
-/** Whether the operator may change something. Without that, pages leave out their controls. */
+/** Whether the operator has write access. Pages hide their action buttons when false. */
 export const MayWriteContext = createContext(true)
 
 export function useMayWrite(): boolean {
   return useContext(MayWriteContext)
 }
 
-/** A document of the API as a part of the page sees it. */
+/** The current state of a polled API response, as returned by `useDocument`. */
 export interface Shown<Document> {
-  /** The last value; undefined before the first. */
+  /** The latest response. Undefined until the first one arrives. */
   readonly value: Document | undefined
   readonly failure: ApiFailure | undefined
-  /** Reads it now. */
+  /** Refetches immediately. */
   readonly refresh: () => void
 }
 
-/** Shows a document of the API and keeps it fresh. */
+/** Polls an API path while the component is mounted and returns the latest response. */
 export function useDocument<Document>(path: string, everyMs: number): Shown<Document> {
   const live = useApp().documents.get<Document>(path)
   useEffect(() => live.watch(everyMs), [live, everyMs])

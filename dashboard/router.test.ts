@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { hrefOf, parseRoute } from './router.ts'
 
-test('Router: any endpoint id survives its way through an address', () => {
+test('Router: any endpoint id round-trips through a URL fragment', () => {
   const text = fc.string({ minLength: 1, unit: 'grapheme' })
   fc.assert(
     fc.property(text, text, (id, tenant) => {
@@ -17,6 +17,6 @@ test.each([
   ['#/', ['']],
   ['#/nodes', ['nodes']],
   ['#/endpoints/%E0', ['endpoints', '%E0']],
-])('Router: %j leads to %j', (hash, path) => {
+])('Router: parses %j as the path %j', (hash, path) => {
   expect(parseRoute(hash).path).toEqual(path)
 })

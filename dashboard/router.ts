@@ -1,15 +1,15 @@
 import { signal } from '@preact/signals'
 
-/** Where the page is: `#/endpoints/shop?tenant=acme`. */
+/** A parsed URL fragment, such as `#/endpoints/shop?tenant=acme`. */
 export interface Route {
-  /** The decoded parts of the path; the first names the page, '' is the overview. */
+  /** The decoded path segments. The first selects the page; '' is the overview. */
   readonly path: readonly string[]
   readonly query: URLSearchParams
 }
 
 type Query = Readonly<Record<string, string | undefined>>
 
-/** The address of a part of the page. Values that are undefined or '' are left out. */
+/** Builds a link to a dashboard page. Undefined and empty query parameters are omitted. */
 export function hrefOf(path: readonly string[], query: Query = {}): string {
   const given = Object.entries(query).flatMap(([name, value]) =>
     value === undefined || value === '' ? [] : [[name, value]],
@@ -23,7 +23,7 @@ export function parseRoute(hash: string): Route {
   return { path: path.split('/').map(decodePart), query: new URLSearchParams(search) }
 }
 
-/** A link that was typed or cut may have a malformed part. */
+/** Decodes a path segment. Malformed escapes, as in a mistyped or truncated link, are kept. */
 function decodePart(part: string): string {
   try {
     return decodeURIComponent(part)
@@ -33,8 +33,8 @@ function decodePart(part: string): string {
 }
 
 /**
- * The address after `#` names what the page shows, so that links to it work on any node, below any
- * path, without the server's help.
+ * A hash-based router. Keeping the route in the URL fragment makes links work on any node and under
+ * any path prefix, without server support.
  */
 export class Router {
   readonly route = signal(parseRoute(location.hash))
@@ -46,7 +46,7 @@ export class Router {
     })
   }
 
-  /** Changes the query without a new entry in the history: a filter is not a page. */
+  /** Updates query parameters without adding a history entry, since filtering isn't navigation. */
   setQuery(changes: Query): void {
     const { path, query } = this.route.peek()
     const href = hrefOf(path, { ...Object.fromEntries(query), ...changes })

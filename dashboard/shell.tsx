@@ -22,13 +22,13 @@ import { SignIn } from './sign-in.tsx'
 interface Page {
   readonly title: string
   readonly page: ComponentType
-  /** The page of one item: `#/endpoints/shop`. */
+  /** The detail page for a single item, such as `#/endpoints/shop`. */
   readonly item?: ComponentType
-  /** The page that leads to this one, which then has no link of its own at the top. */
+  /** The page that links to this one. Pages with a parent don't appear in the navigation bar. */
   readonly parent?: string
 }
 
-/** The pages by the first part of their address. */
+/** All pages, keyed by the first path segment of their route. */
 const PAGES: Readonly<Record<string, Page>> = {
   '': { title: 'Overview', page: OverviewPage },
   nodes: { title: 'Nodes', page: NodesPage },
@@ -45,7 +45,7 @@ const PAGES: Readonly<Record<string, Page>> = {
 const LINKS = Object.entries(PAGES).filter(([, { parent }]) => parent === undefined)
 const NOT_FOUND: Page = { title: 'Not found', page: UnknownPage }
 
-/** What surrounds each page: the way to the others, and whether what it shows is up to date. */
+/** The layout around every page: the navigation bar, sign-in, and stale-data warnings. */
 export function Shell(): JSX.Element {
   const { api, router, signIn } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
@@ -55,14 +55,15 @@ export function Shell(): JSX.Element {
   const CurrentPage = id === undefined ? page : (item ?? UnknownPage)
   const status = cluster.failure?.status
   const isRefused = status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
-  // An older node does not tell, and refuses what is not permitted.
+  // Older nodes don't report `may_write`. Show the controls anyway; the node rejects unauthorized
+  // writes.
   const mayWrite = cluster.value !== undefined && cluster.value.may_write !== false
   useEffect(() => {
     document.title = `${title} – Piko`
   }, [title])
   useEffect(focusSearchOnSlash, [])
   useEffect(() => {
-    // On a narrow screen the names of the pages do not fit side by side.
+    // On narrow screens the navigation bar overflows, so scroll the current link into view.
     document.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest' })
   }, [name])
   return (
@@ -96,10 +97,10 @@ export function Shell(): JSX.Element {
   )
 }
 
-const READER = 'Changes need a token with piko.admin: write, or the claims of admin.login.write.'
-const OPEN_PORT = 'Changes need admin.auth, or a direct request to an admin port on loopback.'
+const READER = 'Making changes requires a token with piko.admin: write, or the claims in admin.login.write.'
+const OPEN_PORT = 'Making changes requires admin.auth, or a direct request to an admin port bound to loopback.'
 
-/** The version, and the way out for an operator with a token or a login. */
+/** Shows the node's version, the signed-in user and the sign-out link. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
   const app = useApp()
   const login = app.signIn.value?.login
@@ -112,7 +113,7 @@ function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boole
         </span>
       )}
       {props.cluster !== undefined && (
-        <span title={`Node ${props.cluster.node_id} responds`}>{props.cluster.version}</span>
+        <span title={`Served by node ${props.cluster.node_id}`}>{props.cluster.version}</span>
       )}
       {login?.user !== undefined && (
         <>
@@ -129,22 +130,22 @@ function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boole
   )
 }
 
-/** Says that the page shows old values, and how old they are. */
+/** Shows a banner when polling fails, with the age of the data on the page. */
 function Staleness({ cluster: { failure } }: { cluster: Shown<ClusterDocument> }) {
   const { documents, nowMs } = useApp()
   const { receivedAtMs } = documents.get('/cluster')
   if (failure === undefined) return null
-  // Reading the clock subscribes to it: the age grows each second.
+  // Reading the clock signal subscribes to it, so the age updates every second.
   const ageMs = nowMs.value > 0 ? Date.now() - receivedAtMs : 0
   return (
     <p class="banner" role="alert">
-      <strong>{failure.status === 0 ? 'The node does not respond.' : failure.message}</strong>{' '}
-      {receivedAtMs > 0 && `These are the values of ${spanText(ageMs)} ago.`}
+      <strong>{failure.status === 0 ? 'The node is not responding.' : failure.message}</strong>{' '}
+      {receivedAtMs > 0 && `Showing data from ${spanText(ageMs)} ago.`}
     </p>
   )
 }
 
-/** Says that the operator's last change may be lost, or is not in force on every node. */
+/** Warns if the operator's last write was not persisted or has not reached every node. */
 function WriteWarning(): JSX.Element | null {
   const { written } = useApp().api
   const { durable = true, missing_nodes: missing = [], warnings = [] } = written.value ?? {}
@@ -155,13 +156,13 @@ function WriteWarning(): JSX.Element | null {
       <div>
         {!durable && (
           <p>
-            <strong>The node has not saved your last change to a disk.</strong> A stop of all nodes
-            can lose it. Check <code>state_dir</code>.
+            <strong>The node has not saved your last change to disk.</strong> It may be lost if all
+            nodes stop. Check <code>state_dir</code>.
           </p>
         )}
         {each !== '' && <p>These nodes do not enforce your last change yet: {each}.</p>}
         {warnings.map((warning) => (
-          <p key={warning}>Your last change is in force, but {warning}.</p>
+          <p key={warning}>Your last change was applied, but {warning}.</p>
         ))}
       </div>
       <button type="button" onClick={() => (written.value = undefined)}>
@@ -173,7 +174,7 @@ function WriteWarning(): JSX.Element | null {
 
 function UnknownPage(): JSX.Element {
   return (
-    <Empty title="This address leads to no page.">
+    <Empty title="Page not found.">
       <p>
         <a href={hrefOf([''])}>Go to the overview</a>
       </p>
@@ -181,7 +182,7 @@ function UnknownPage(): JSX.Element {
   )
 }
 
-/** `/` leads to the search of the page, as in most tools. */
+/** Makes the `/` key focus the search box. Returns a function that removes the shortcut. */
 function focusSearchOnSlash(): () => void {
   const press = (event: KeyboardEvent): void => {
     const isTyping = event.target instanceof HTMLElement && event.target.matches('input, select')

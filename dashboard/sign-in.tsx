@@ -4,10 +4,10 @@ import type { LoginDocument } from '../src/server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
 import { sentence } from './parts/state.tsx'
 
-/** Offers the ways in that the port has: a login at its provider, a token. */
+/** The sign-in page. Offers single sign-on, a token form or both, as the admin port allows. */
 export function SignIn(): JSX.Element | null {
   const app = useApp()
-  // A session may have ended since the page was loaded.
+  // The session may have expired since the page was loaded.
   useEffect(() => void app.readSignIn(), [app])
   if (app.signIn.value === undefined) return null
   const { login, takes_tokens: takesTokens } = app.signIn.value
@@ -24,7 +24,7 @@ function Login({ login }: { login: LoginDocument }): JSX.Element {
   if (login.user !== undefined) {
     return (
       <p class="notice" role="alert">
-        You are signed in as {login.user}, who lacks the claims of <code>admin.login.read</code>.
+        You are signed in as {login.user}, but lack the claims required by <code>admin.login.read</code>.
       </p>
     )
   }
@@ -49,8 +49,8 @@ function TokenForm(): JSX.Element {
   return (
     <form onSubmit={submit}>
       <p>
-        This port asks for a token that may read, one that <code>admin.auth</code> of the nodes
-        accepts. To change something, it needs the claim <code>piko.admin: write</code>.
+        Enter a token with read access that is valid for the nodes’ <code>admin.auth</code>{' '}
+        settings. To make changes, the token needs the claim <code>piko.admin: write</code>.
       </p>
       <label for="token">Token</label>
       <input
@@ -64,13 +64,13 @@ function TokenForm(): JSX.Element {
       />
       {wasRefused && (
         <p class="notice" role="alert">
-          {sentence(`The node refused the token: ${failure?.message ?? ''}`)}
+          {sentence(`The node rejected the token: ${failure?.message ?? ''}`)}
         </p>
       )}
       <button type="submit" class="strong">
         Sign in
       </button>
-      <p class="label">The token stays in this tab. It is forgotten when you close it.</p>
+      <p class="label">The token is stored only in this tab, until you close it.</p>
     </form>
   )
 }

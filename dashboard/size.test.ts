@@ -3,7 +3,7 @@ import { buildPages } from '../scripts/build-pages.ts'
 
 const BYTES_MAX = 60_000
 
-test.each(['dashboard', 'agent'] as const)('%s: all files take at most 60 KB', async (name) => {
+test.each(['dashboard', 'agent'] as const)('%s: the gzipped files total less than 60 KB', async (name) => {
   const { pages } = await buildPages()
   const files = pages[name]
   const sizes = Object.values(files).map(({ gzip }) => Buffer.from(gzip, 'base64').length)

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
 
 /**
- * The commit of a build, for `piko --version`: `750e6f9ae2cd`, with `-changed` when tracked files
- * differ from it. `PIKO_COMMIT` sets it for builds without a git repository, such as those of
- * images. Undefined without either.
+ * Returns the commit for `piko --version`, such as `750e6f9ae2cd`, with the suffix `-changed` if
+ * tracked files are modified. `PIKO_COMMIT` overrides it for builds without a git repository, such
+ * as image builds. Returns undefined if neither is available.
  */
 export function buildCommit(): string | undefined {
   const { PIKO_COMMIT: named = '' } = process.env

@@ -13,7 +13,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 }
 
-/** The program of each page. */
+/** The entry point of each web UI. */
 const PROGRAMS: Readonly<Record<keyof BuiltPages, string>> = {
   dashboard: 'dashboard/main.tsx',
   agent: 'dashboard/agent/main.tsx',
@@ -21,11 +21,11 @@ const PROGRAMS: Readonly<Record<keyof BuiltPages, string>> = {
 
 export interface PagesBuild {
   readonly pages: BuiltPages
-  /** The sources, from which the licences of the bundle follow. */
+  /** The bundled source files, used to collect third-party licences. */
   readonly inputs: readonly string[]
 }
 
-/** Bundles the dashboard and the page of agents. The same sources give the same bytes. */
+/** Bundles the dashboard and the agent's web UI. The output is reproducible. */
 export async function buildPages(): Promise<PagesBuild> {
   const dashboard = await buildPage(PROGRAMS.dashboard)
   const agent = await buildPage(PROGRAMS.agent)

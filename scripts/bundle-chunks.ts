@@ -5,8 +5,8 @@ import { assert } from '../src/std/assert.ts'
 const SHEBANG = '#!/usr/bin/env node'
 
 /**
- * Compiles and runs a chunk when it is first required, and keeps its exports. The offsets make the
- * positions in stack traces those of this file.
+ * The chunk loader. Compiles and runs a chunk on first require, and caches its exports. The offsets
+ * make stack trace positions refer to the bundle file.
  */
 const LOADER = String.raw`
 const { compileFunction } = require('node:vm');
@@ -26,17 +26,19 @@ load('./main.js');
 `
 
 /**
- * Joins the chunks of esbuild, which are ES modules, into the text of one CommonJS file.
+ * Joins esbuild's ES module chunks into the source of a single CommonJS file.
  *
- * V8 parses all code of a file before it runs any, which for the whole program takes longer than
- * the start of Node. It passes over comments much faster. So each chunk is a comment in an empty
- * function, whose text the loader reads when an import reaches the chunk:
+ * V8 parses a whole file before running any of it, which for the full program takes longer than
+ * Node's own startup. It skips comments much faster. Each chunk is therefore stored as a comment
+ * inside an empty function, and the loader reads that function's source when the chunk is first
+ * imported:
  *
  *     ["./main.js",[3,
  *     ()=>{//const{run}=require("./chunk-5KQ2.js");…;return{main}
  *     }]],
  *
- * All of it stands in the function `program`, from whose text a node hands out this file.
+ * Everything is wrapped in the function `program`, so that a node can reconstruct this file from
+ * the function's source and serve it for download.
  */
 export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile): string {
   const lines = [SHEBANG, "(function program() {'use strict';", 'const chunks = new Map([']
@@ -50,24 +52,31 @@ export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile):
   return `${lines.join('\n')}\n]);${LOADER}})();\n`
 }
 
-/** `import fs,{a,b as c}from"node:fs";` with both kinds of binding, one or none. */
+/**
+ * Matches a minified import, such as `import fs,{a,b as c}from"node:fs";`. The default and named
+ * bindings are both optional.
+ */
 const IMPORT = /\bimport(?:(?:\*as)? ([\w$]+)[, ])?(\{[\w$, ]*\})?(?:from)?("[\w./:-]+");/g
 const EXPORT = /export(?:\{([\w$, ]*)\}| default (.*));$/
 
-/** Node defines these globals as getters, whose calls take 1 to 2 % of the time of a request. */
+/**
+ * Globals that each chunk caches in constants. Node defines them as getters, and calling those
+ * costs 1 to 2 % of a request's time.
+ */
 const GLOBALS = ['Buffer', 'performance']
 
 /**
- * Turns a module into the body of a function that takes `require` and returns the exports. Imports
- * become constants: esbuild's own CommonJS would call two getters at each use of an imported name.
- * So an exported variable must have its last value when its chunk has run.
+ * Converts an ES module into a function body that takes `require` and returns the exports. Imports
+ * become constants, because esbuild's CommonJS output would call two getters on every use of an
+ * imported name. There are thus no live bindings: an exported variable must have its final value
+ * once its chunk has run.
  */
 function functionBody(module: string, { imports }: Metafile['outputs'][string]): string {
-  assert(!/\b__esm\b/.test(module), 'no ES module is required: it would set its exports late')
+  assert(!/\b__esm\b/.test(module), 'an ES module must not be loaded with require, because its exports would be set too late')
   const code = module.replace(/^#!.*\n/, '').trimEnd()
   const statements = imports.filter(({ kind }) => kind === 'import-statement')
   const found = code.match(IMPORT) ?? []
-  assert(found.length === statements.length, 'each import is found, and nothing else')
+  assert(found.length === statements.length, 'the import pattern must match exactly the import statements')
   const body = code
     .replace(IMPORT, (_all, main?: string, names?: string, path?: string) => {
       const bound = [main, names?.replaceAll(' as ', ':')].filter((each) => each !== undefined)
@@ -82,8 +91,8 @@ function functionBody(module: string, { imports }: Metafile['outputs'][string]):
 }
 
 /**
- * esbuild escapes all but regular expressions. One other character makes Node decode the whole file
- * slowly, and into two bytes for each.
+ * Escapes non-ASCII characters, which esbuild leaves in regular expressions. A single one makes
+ * Node decode the whole file on a slow path and store it with two bytes per character.
  */
 function inAscii(code: string): string {
   return code.replace(

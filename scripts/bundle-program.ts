@@ -8,15 +8,15 @@ import { joinChunks } from './bundle-chunks.ts'
 import { bundleLicences, LICENCES } from './release/licences.ts'
 
 const FILE = 'piko.cjs'
-/** The commands that lead to the file; the first documents call the program pico. */
+/** Symlinks to the bundle. `pico` exists because the earliest documentation used that name. */
 const LINKS = ['piko', 'pico'] as const
 
-/** Runs on a thread of its own, which starts from a text. */
+/** bcrypt runs in a worker thread that is started from a source string, so it is inlined. */
 const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
 
 /**
- * Gives the program getters in place of `yaml`, which load its chunk at their first use. Every
- * command imports it to read settings, synchronously, but most are given no file.
+ * Replaces `yaml` with getters that load its chunk on first use. Every command imports it
+ * synchronously to read settings, but most run without a config file.
  */
 const LAZY_YAML: Plugin = {
   name: 'lazy-yaml',
@@ -35,11 +35,11 @@ const LAZY_YAML: Plugin = {
 }
 
 /**
- * Bundles the program into piko.cjs, a single file that needs only Node, and returns the web pages
- * that it contains. The same sources and the same commit give the same bytes.
+ * Bundles the program into piko.cjs, a single file that needs only Node, and returns the web UIs
+ * embedded in it. The output is reproducible for the same sources and commit.
  *
- * esbuild begins a chunk at each `import()`, and puts code that several chunks need into one that
- * they share. Identifiers are not shortened, so that stack traces in logs stay readable.
+ * esbuild starts a new chunk at each `import()` and moves common code into shared chunks.
+ * Identifiers are not minified, so that stack traces in logs stay readable.
  */
 export async function bundleProgram(folder: string): Promise<BuiltPages> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
@@ -52,18 +52,18 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
     splitting: true,
     bundle: true,
     platform: 'node',
-    // Modules first: of those, only what is used gets into the bundle.
+    // Prefer ES module builds, which can be tree-shaken.
     mainFields: ['module', 'main'],
     target: 'node20.19',
     format: 'esm',
-    // An `import()` becomes a call of `require`, which is the loader of the chunks.
+    // Compile `import()` to `require`, which is the chunk loader at run time.
     supported: { 'dynamic-import': false },
-    // Without `module`, which would give a `require` in prom-client an ES module.
+    // Omit the `module` condition, which would resolve a `require` in prom-client to an ES module.
     conditions: [],
     minifySyntax: true,
     minifyWhitespace: true,
     legalComments: 'none',
-    // Texts only: esbuild would make an object a module that every file imports.
+    // Define only strings. esbuild would turn an object into a module that every file imports.
     define: {
       PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: buildCommit() })),
       PIKO_PAGES: JSON.stringify(JSON.stringify(pages)),
@@ -76,11 +76,11 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
   mkdirSync(folder, { recursive: true })
   writeFileSync(join(folder, FILE), joinChunks(outputFiles, metafile))
   chmodSync(join(folder, FILE), 0o755)
-  // The list of bundled files, from which a release derives its SBOM.
+  // Save the list of bundled files, from which the release script generates the SBOM.
   const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT])]
   writeFileSync(join(folder, 'piko.inputs.json'), JSON.stringify(inputs))
   writeFileSync(join(folder, LICENCES), bundleLicences(inputs))
-  // Windows lets only administrators create symbolic links.
+  // On Windows, only administrators can create symlinks.
   for (const link of process.platform === 'win32' ? [] : LINKS) {
     rmSync(join(folder, link), { force: true })
     symlinkSync(FILE, join(folder, link))

@@ -1,4 +1,4 @@
 import { bundleProgram } from './bundle-program.ts'
 
-/** Builds the program without the SDK, into `build` or the folder that an argument names. */
+/** Bundles the program, without the SDK, into the given directory (`build` by default). */
 await bundleProgram(process.argv[2] ?? 'build')

@@ -2,10 +2,10 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { CHARTS } from './docs/chart-files.ts'
 import { need, outputOf, runScript } from './release/tools.ts'
 
-/** Checks the charts and renders them into the plain manifests of deploy/kubernetes. */
+/** Lints the Helm charts and renders them to the plain manifests in deploy/kubernetes. */
 const KUBERNETES = '1.31.0'
 
-/** The values for rendering: the operator creates the Secret before applying the manifests. */
+/** Extra Helm flags per chart. The operator creates the Secret before applying the manifests. */
 const VALUES: Readonly<Record<string, readonly string[]>> = {
   piko: ['--set', 'clusterSecret.existingSecret=piko-cluster'],
   'piko-agent': [],
@@ -19,11 +19,11 @@ const SECRET = [
   '#   --from-literal=cluster-secret="$(head -c 36 /dev/urandom | base64)"',
 ]
 
-/** In a file of their own: clusters without the Prometheus operator refuse these objects. */
+/** Rendered to a separate file, since clusters without the Prometheus Operator reject these. */
 const MONITORING = {
   templates: ['podmonitor', 'alerts', 'dashboards'],
   values: ['podMonitor.enabled', 'prometheusRule.enabled', 'dashboards.enabled'],
-  note: '# For the Prometheus operator, and for the sidecar of Grafana.',
+  note: '# For the Prometheus Operator and the Grafana sidecar.',
 }
 
 function render(name: string, flags: readonly string[]): string {

@@ -19,11 +19,11 @@ function needEngine(): void {
   try {
     execFileSync('docker', ['version'], { stdio: 'ignore' })
   } catch (cause) {
-    throw new MissingToolError(`the container engine does not respond; ${remedy}`, { cause })
+    throw new MissingToolError(`the container engine is not responding; ${remedy}`, { cause })
   }
 }
 
-/** Builds the image from packages of Debian and npm, without a container registry. */
+/** Builds the image from Debian and npm packages, without a container registry. */
 function fromPackages(): void {
   mkdirSync(out, { recursive: true })
   const architectures = [process.arch === 'arm64' ? 'arm64' : 'x64'] as const

@@ -2,13 +2,13 @@ import { execSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 
 /**
- * Builds the package whenever a package manager takes it from its sources: `npm ci` or `npm pack`
- * in a clone, and an install from a git URL. It installs the build tools if they are missing, so it
- * is JavaScript and imports no package.
+ * Builds the package whenever a package manager uses it from source: `npm ci` or `npm pack` in a
+ * clone, or an install from a git URL. This script installs the build tools if they are missing, so
+ * it must be plain JavaScript with no dependencies.
  */
 const { env } = process
 
-/** The settings of the outer command reach this script, and must not apply to the build tools. */
+/** Overrides the npm config inherited from the outer command, which must not affect the tools. */
 const INSTALL_TOOLS = [
   'npm ci --prefix . --global=false --location=project --dry-run=false',
   '--include=dev --include=optional --ignore-scripts',
@@ -17,8 +17,8 @@ const INSTALL_TOOLS = [
 const isFromGit = env['_PACOTE_NO_PREPARE_'] !== undefined
 
 /**
- * Whether npm is about to install a link to its temporary clone of a git URL. It would delete the
- * clone afterwards, and report success.
+ * Whether npm is about to install a link to its temporary clone of a git URL. npm would then delete
+ * the clone, leaving a broken link, and still report success.
  */
 function linksTemporaryClone() {
   const isGlobal = env['npm_config_global'] === 'true' || env['npm_config_location'] === 'global'
@@ -26,14 +26,14 @@ function linksTemporaryClone() {
 }
 
 /**
- * Whether this is the `npm install` that npm starts in its clone of a git URL. npm packs the clone
+ * Whether this is the `npm install` that npm runs in its clone of a git URL. npm packs the clone
  * afterwards, which runs this script again, and one build is enough.
  */
 function isBeforePacking() {
   return isFromGit && env['INIT_CWD'] === process.cwd()
 }
 
-/** Keeps standard output free, because `npm pack` prints the name of the tarball there. */
+/** Runs a command with its output on stderr, as `npm pack` prints the tarball name to stdout. */
 function run(command) {
   execSync(command, { stdio: ['ignore', process.stderr, process.stderr] })
 }

@@ -25,9 +25,9 @@ import {
 } from './release/tools.ts'
 
 /**
- * Builds all artefacts of a release into dist/release: executables, the bundle, npm packages,
- * images, charts, dashboards and alerts, schemas, SBOMs, checksums and release notes. The same
- * commit gives the same bytes.
+ * Builds all release artefacts into dist/release: executables, the bundle, npm packages, images,
+ * charts, dashboards and alerts, schemas, SBOMs, checksums and release notes. The output is
+ * reproducible for a given commit.
  */
 const out = 'dist/release'
 const work = 'dist/release-work'
@@ -64,14 +64,14 @@ function checkVersion(version: string): void {
   }
 }
 
-/** The program, and the SDK by itself. */
+/** Packs two npm packages: the full program and the standalone SDK. */
 function packagesForNpm(): void {
   for (const folder of ['.', './dist/piko-client']) {
     outputOf('npm', ['pack', folder, '--silent', '--ignore-scripts', '--pack-destination', out])
   }
 }
 
-/** Packages the charts; each gets the version of the program. */
+/** Packages the Helm charts, setting their version to the release version. */
 function charts(version: string): void {
   for (const name of readdirSync('deploy/helm', { withFileTypes: true })) {
     if (!name.isDirectory() || !existsSync(join('deploy/helm', name.name, 'Chart.yaml'))) continue
@@ -86,7 +86,7 @@ function charts(version: string): void {
   }
 }
 
-/** Packages the dashboards and alerts, without the sources of the dashboards. */
+/** Packages the Grafana dashboards and alert rules, without the dashboards' TypeScript sources. */
 function monitoring(version: string): void {
   const name = `piko-monitoring-${version}`
   const folder = join(work, name)
@@ -98,7 +98,7 @@ function monitoring(version: string): void {
   writeTarGz(join(out, `${name}.tgz`), work, [name])
 }
 
-/** Turns the paths of runbooks into links to the repository, if its URL is known. */
+/** Rewrites runbook paths as links to the repository, if PIKO_SOURCE_URL is set. */
 function linkRunbooks(file: string, version: string): void {
   const { PIKO_SOURCE_URL: source = '' } = process.env
   if (source === '') return
@@ -122,7 +122,7 @@ function contents(version: string): void {
   writeFileSync(join(out, 'sbom.spdx.json'), spdx({ version, created, components }))
 }
 
-/** The changelog's section for this version, or else its section `Unreleased`. */
+/** Builds the release notes from the changelog section for this version, or from `Unreleased`. */
 function notes(version: string): string {
   const sections = readFileSync('CHANGELOG.md', 'utf8').split(/^(?=## )/m)
   const found = [`[${version}]`, '[Unreleased]'].map((name) =>

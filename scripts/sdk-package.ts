@@ -4,13 +4,13 @@ import { rollup } from 'rollup'
 import { dts } from 'rollup-plugin-dts'
 
 /**
- * Builds the package `piko-client` in dist/piko-client: the SDK without the program and without
- * dependencies, for ES modules and CommonJS. The package `piko` exports the same files.
+ * Builds the `piko-client` package in dist/piko-client: the standalone SDK, with no dependencies,
+ * as both ES modules and CommonJS. The `piko` package exports the same files.
  */
 const ENTRIES = { index: 'src/sdk/index.ts', admin: 'src/sdk/admin/index.ts' } as const
 const OUT = 'dist/piko-client'
 
-/** Both entries load it, so that `error instanceof PikoError` holds for the errors of either. */
+/** Shared by both entry points, so that `error instanceof PikoError` works for either's errors. */
 const ERRORS = 'src/sdk/connect/piko-error.ts'
 
 rmSync(OUT, { recursive: true, force: true })
@@ -50,7 +50,7 @@ for (const [name, input] of Object.entries(ENTRIES)) {
   await types.close()
 }
 
-/** The conditions under which Node and compilers find an entry. */
+/** Builds the conditional exports of an entry point for package.json. */
 function exportOf(name: string): object {
   const end = (types: string, code: string) => ({
     types: `./${name}.${types}`,
@@ -64,7 +64,7 @@ const { version, license, engines } = JSON.parse(readFileSync('package.json', 'u
 const manifest = {
   name: 'piko-client',
   version,
-  description: 'Serve endpoints of Piko from a Node program, or connect to them.',
+  description: 'Serve Piko endpoints from a Node.js program, or connect to them.',
   license,
   type: 'module',
   main: './index.cjs',

@@ -1,8 +1,8 @@
 import { IMAGE_BUILDS, nodeBinary, TARGETS } from './release/node-builds.ts'
 
 /**
- * Prints the path of each distinct Node that the image and the executable for this machine contain,
- * one on a line, for tests to run on. The first call downloads them.
+ * Prints the path of each distinct Node binary that ships in this platform's image and executable,
+ * one per line, so that tests can run on them. The first run downloads them.
  */
 const { platform, arch } = process
 const os = platform === 'win32' ? 'win' : platform

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs test/kubernetes on a Kubernetes of one node with real pods. The cluster has namespaces and
-# cgroups of its own and no route to the outside, and it ends with this script.
-# Arguments replace the tests: `scripts/test-kubernetes.sh bash` gives a shell in the cluster.
+# Runs test/kubernetes on a single-node Kubernetes cluster with real pods. The cluster runs in its
+# own namespaces and cgroups with no external network, and is torn down when this script exits.
+# Pass a command to run it instead of the tests: `scripts/test-kubernetes.sh bash` opens a shell.
 # The exit code is 3 when this machine cannot run it; CONTRIBUTING.md lists what it needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,26 +10,26 @@ PROGRAMS="containerd ctr runc iptables conntrack ip unshare gcc openssl curl mmd
   kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl helm coredns
   prometheus pebble pebble-challtestsrv /usr/lib/cni/bridge"
 
-cannot() {
+unsupported() {
   echo "this machine cannot run the test: $1"
   exit 3
 }
 
-[ "$(id -u)" = 0 ] || cannot "it needs root"
-[ -d /sys/fs/cgroup/cpu ] || cannot "it needs cgroups v1"
+[ "$(id -u)" = 0 ] || unsupported "it needs root"
+[ -d /sys/fs/cgroup/cpu ] || unsupported "it needs cgroups v1"
 missing=$(for program in $PROGRAMS; do command -v "$program" >/dev/null || echo "$program"; done)
-[ -z "$missing" ] || cannot "these programs are not in PATH: ${missing//$'\n'/ }"
+[ -z "$missing" ] || unsupported "these programs are not in PATH: ${missing//$'\n'/ }"
 
 work=$(mktemp -d /tmp/piko-kubernetes.XXXXXX)
 groups=()
 cluster=
-finish() {
+cleanup() {
   if [ -n "$cluster" ]; then
     kill -KILL "$cluster" 2>/dev/null || true
     wait "$cluster" 2>/dev/null || true
   fi
   for group in "${groups[@]}"; do
-    # The kernel takes a moment to end the processes of the namespace.
+    # The kernel takes a moment to kill the namespace's processes.
     for _ in $(seq 20); do
       find "$group" -depth -type d -exec rmdir {} + 2>/dev/null && break
       sleep 0.5
@@ -37,12 +37,12 @@ finish() {
   done
   rm -rf "$work"
 }
-trap finish EXIT
+trap cleanup EXIT
 
-# The images need the registries of Debian and npm, which the cluster does not reach.
+# Build the images first: they need the Debian and npm registries, which the cluster cannot reach.
 node --import tsx test/kubernetes/images.ts "$work"
 
-# New cgroups below the present ones, so that the limits of the caller still hold.
+# Nest the new cgroups under the current ones, so that the caller's limits still apply.
 while IFS=: read -r _ name path; do
   name=${name#name=}
   parent=/sys/fs/cgroup/${name:-unified}${path%/}
@@ -51,7 +51,7 @@ while IFS=: read -r _ name path; do
   groups+=("$group")
   case $name in
     cpuset) for file in cpus mems; do cat "$parent/cpuset.$file" >"$group/cpuset.$file"; done ;;
-    # Some thirty processes would otherwise get the share of one.
+    # Otherwise about 30 processes would share the CPU weight of a single process.
     cpu) echo 2048 >"$group/cpu.shares" ;;
   esac
 done <<<"$(cat /proc/self/cgroup)"

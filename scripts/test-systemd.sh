@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs test/systemd: machines that boot a real systemd, in namespaces that have no route out.
-# PIKO_SYSTEMD_ROOT names a file system that was made before, as below.
+# Runs test/systemd in containers that boot a real systemd and have no external network.
+# Set PIKO_SYSTEMD_ROOT to reuse a root filesystem that was built as below.
 set -euo pipefail
 
 [ "$(id -u)" = 0 ] || { echo 'make test-systemd needs root' >&2; exit 1; }
@@ -18,10 +18,10 @@ if [ ! -d "$PIKO_SYSTEMD_ROOT" ]; then
     bookworm "$PIKO_SYSTEMD_ROOT.half"
   mv "$PIKO_SYSTEMD_ROOT.half" "$PIKO_SYSTEMD_ROOT"
 fi
-# Downloads the Node of the executables while there is a network.
+# Download the Node binaries for the executables while the network is still available.
 node --import tsx scripts/shipped-nodes.ts >/dev/null
 
-# Each systemd gets control groups of its own, below those of this shell.
+# Each systemd instance gets its own cgroups, nested under this shell's.
 groups=()
 trap 'find "${groups[@]:-/dev/null}" -depth -type d -exec rmdir {} + || true' EXIT
 while IFS=: read -r _ name path; do

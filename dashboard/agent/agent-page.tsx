@@ -8,7 +8,7 @@ import { RequestTable } from '../parts/request-table.tsx'
 import { Empty, State } from '../parts/state.tsx'
 import { PastRequestRow } from './past-request-row.tsx'
 
-/** The tunnels of an agent, the health of its services, and the last requests. */
+/** The agent's web UI: its tunnels, the health of its services, and recent requests. */
 export function AgentPage(): JSX.Element {
   const { value, failure, refresh } = useDocument<AgentDocument>('/state', 1_000)
   return (
@@ -24,7 +24,7 @@ export function AgentPage(): JSX.Element {
         {failure !== undefined && (
           <p class="banner" role="alert">
             <strong>
-              {failure.status === 0 ? 'The agent does not respond.' : failure.message}
+              {failure.status === 0 ? 'The agent is not responding.' : failure.message}
             </strong>
           </p>
         )}
@@ -38,7 +38,7 @@ export function AgentPage(): JSX.Element {
               keyOf={({ endpoint_id: id, service }) => JSON.stringify([id, service])}
             />
             <section>
-              <h2>Last requests</h2>
+              <h2>Recent requests</h2>
               <Requests requests={value.requests} changed={refresh} />
             </section>
           </>
@@ -68,7 +68,7 @@ const COLUMNS: readonly Column<ListenerDocument>[] = [
             : nodes.map(({ id, rtt_ms: rtt }) => `${id} (${latencyText(rtt)})`).join(', ')}
         </State>
       ) : (
-        <State tone="bad">Not connected: the log of the agent says why</State>
+        <State tone="bad">Not connected; see the agent’s log</State>
       ),
   },
   {
@@ -76,7 +76,7 @@ const COLUMNS: readonly Column<ListenerDocument>[] = [
     cell: ({ service, service_up: isUp }) => (
       <State tone={isUp === undefined ? 'idle' : isUp ? 'good' : 'bad'}>
         {service}
-        {isUp === false && ' cannot be reached'}
+        {isUp === false && ' is unreachable'}
       </State>
     ),
   },
@@ -91,8 +91,8 @@ function Requests({ requests, changed }: RequestsProps): JSX.Element {
   const open = useSignal<number | undefined>(undefined)
   if (requests.length === 0) {
     return (
-      <Empty title="No request has come yet.">
-        <p>The agent remembers the last 100 requests and can send them to the service again.</p>
+      <Empty title="No requests yet.">
+        <p>The agent keeps the last 100 requests and can replay them against the service.</p>
       </Empty>
     )
   }

@@ -9,11 +9,11 @@ interface RowProps {
   readonly request: PastRequestDocument
   readonly isOpen: boolean
   readonly toggle: () => void
-  /** The request was sent again; this is the new one. */
+  /** Called after a replay, with the id of the new request. */
   readonly repeated: (id: number) => void
 }
 
-/** A request in a line. Opened, it shows its header, and can be sent again. */
+/** A table row for one request. When expanded, it shows the headers and a replay button. */
 export function PastRequestRow({ request, isOpen, toggle, repeated }: RowProps): JSX.Element {
   const { id, target, reason, repeats, obstacle } = request
   const { api } = useApp()
@@ -37,7 +37,7 @@ export function PastRequestRow({ request, isOpen, toggle, repeated }: RowProps):
       {obstacle === undefined ? (
         <Action label="Send again" run={repeat} />
       ) : (
-        <p class="label">It cannot be sent again: {obstacle}.</p>
+        <p class="label">This request cannot be sent again: {obstacle}.</p>
       )}
     </RequestLine>
   )

@@ -3,15 +3,15 @@ import type { Written } from '../../src/server/records/record-backend.ts'
 
 const TOKEN_KEY = 'piko-token'
 
-/** Longer than the two seconds that a node gives the others. */
+/** The request timeout. It must exceed the two seconds that a node waits for its peers. */
 const TIMEOUT_MS = 10_000
 
 export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 
-/** Why a request to the API gave no document. */
+/** A failed API request. */
 export class ApiFailure extends Error {
   override readonly name = 'ApiFailure'
-  /** 0 when no response came. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number
 
   constructor(status: number, message: string, options?: ErrorOptions) {
@@ -20,30 +20,33 @@ export class ApiFailure extends Error {
   }
 }
 
-/** The reason of a failed call, as the node gave it. */
+/** Returns the error message of a failed call. */
 export function describeFailure(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
 /**
- * Sends requests to the API. The token stays in this tab and leaves it in a header field only:
- * `x-piko-authorization`, so that a proxy before the port may ask for credentials of its own.
+ * The admin API client. The token is stored per tab and sent only in the `x-piko-authorization`
+ * header, which leaves `Authorization` free for a reverse proxy in front of the admin port.
  */
 export class ApiClient {
   private readonly base: string
-  /** '' without one. */
+  /** The bearer token, or '' if there is none. */
   readonly token = signal(sessionStorage.getItem(TOKEN_KEY) ?? '')
-  /** The response to the last write of a shared record, until the operator dismisses it. */
+  /** The response to the last write of a replicated record, until the operator dismisses it. */
   readonly written = signal<Written | undefined>(undefined)
-  /** How far the clock of the node is ahead of this machine's. */
+  /** How far the node's clock is ahead of the browser's. */
   private clockAheadMs = 0
 
-  /** `base` precedes all paths. It is relative, so that a proxy may add a path before it. */
+  /**
+   * `base` is the prefix of all API paths. It is relative, so that a reverse proxy can serve the
+   * dashboard under a path prefix.
+   */
   constructor(base: string) {
     this.base = base
   }
 
-  /** The time as the node has it: ages are then right on a machine whose clock is wrong. */
+  /** The current time on the node, so that ages are correct even if the local clock is wrong. */
   get nowMs(): number {
     return Date.now() + this.clockAheadMs
   }
@@ -54,7 +57,7 @@ export class ApiClient {
     this.token.value = token
   }
 
-  /** `body` belongs to methods that change something. Rejects with an ApiFailure. */
+  /** Sends a JSON request. `body` is ignored for GET. Rejects with an ApiFailure. */
   async call<Document>(method: Method, path: string, body: object = {}): Promise<Document> {
     const response = await this.send(path, {
       method,
@@ -69,11 +72,11 @@ export class ApiClient {
       if (method !== 'GET' && 'durable' in result) this.written.value = result as Written
       return result as Document
     } catch (cause) {
-      throw new ApiFailure(response.status, 'the response broke off', { cause })
+      throw new ApiFailure(response.status, 'the response was incomplete', { cause })
     }
   }
 
-  /** Begins to read events. Rejects with an ApiFailure. */
+  /** Opens a server-sent event stream. Rejects with an ApiFailure. */
   async open(path: string, lastEventId: string, ended: AbortSignal): Promise<Response> {
     const headers = lastEventId === '' ? {} : { 'last-event-id': lastEventId }
     return this.send(path, { signal: ended, headers })
@@ -85,7 +88,7 @@ export class ApiClient {
     if (token !== '') headers.set('x-piko-authorization', `Bearer ${token}`)
     const sent = fetch(`${this.base}${path}`, { ...request, headers })
     const response = await sent.catch((cause: unknown) => {
-      throw new ApiFailure(0, 'the node does not respond', { cause })
+      throw new ApiFailure(0, 'the node is not responding', { cause })
     })
     const date = Date.parse(response.headers.get('date') ?? '')
     if (!Number.isNaN(date)) this.compareClocks(date)
@@ -93,14 +96,19 @@ export class ApiClient {
     throw new ApiFailure(response.status, await errorOf(response))
   }
 
-  /** `Date` has whole seconds: a smaller difference is none. */
+  /**
+   * Estimates the clock skew. The `Date` header has whole seconds, so skew under 2 s is ignored.
+   */
   private compareClocks(dateMs: number): void {
     const aheadMs = dateMs + 500 - Date.now()
     this.clockAheadMs = Math.abs(aheadMs) < 2_000 ? 0 : aheadMs
   }
 }
 
-/** The `error` of the body. A proxy before the port may send another one. */
+/**
+ * Returns the `error` property of the body, or the status if there is none, as in an error page
+ * from a reverse proxy.
+ */
 async function errorOf(response: Response): Promise<string> {
   try {
     const { error } = (await response.json()) as { error?: unknown }

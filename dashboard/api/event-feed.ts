@@ -2,7 +2,7 @@ import { signal } from '@preact/signals'
 import { EventParser } from '../../src/sdk/admin/event-parser.ts'
 import { ApiFailure, type ApiClient } from './api-client.ts'
 
-/** Beyond this silence the connection is dead: the node sends a comment every 15 s. */
+/** A connection that is idle for this long is dead: the node sends a keep-alive every 15 s. */
 const SILENCE_MS = 40_000
 
 const RETRY_MIN_MS = 500
@@ -15,16 +15,17 @@ export interface FeedOptions<Data> {
 }
 
 /**
- * Follows a stream of the API until it is closed; `EventSource` sends no token. After a loss it
- * connects again and names the last event that it has seen, so that the node sends what was missed.
+ * Subscribes to a server-sent event stream until closed. Used instead of `EventSource`, which
+ * cannot send a token. Reconnects with exponential backoff and sends `Last-Event-ID`, so that the
+ * node replays missed events.
  */
 export class EventFeed<Data> {
-  /** Why nothing arrives now; undefined while connected. */
+  /** The last connection error. Undefined while connected. */
   readonly failure = signal<ApiFailure | undefined>(undefined)
   private readonly options: FeedOptions<Data>
   private readonly closed = new AbortController()
   private lastEventId = ''
-  /** Ends the pause before the next attempt. */
+  /** Cuts the current backoff delay short. */
   private wake = (): void => {}
 
   constructor(options: FeedOptions<Data>) {
@@ -48,7 +49,7 @@ export class EventFeed<Data> {
     }
   }
 
-  /** Reads one connection to its end. */
+  /** Connects and reads events until the connection closes or fails. */
   private async readConnection(): Promise<{ failure: ApiFailure; hadEvents: boolean }> {
     const connection = new AbortController()
     const cut = (): void => connection.abort()
@@ -68,10 +69,10 @@ export class EventFeed<Data> {
         hadEvents = true
         this.receive(parser, decoder.decode(piece.value, { stream: true }))
       }
-      return { failure: new ApiFailure(0, 'the connection ended'), hadEvents }
+      return { failure: new ApiFailure(0, 'the connection was closed'), hadEvents }
     } catch (error) {
       const failure =
-        error instanceof ApiFailure ? error : new ApiFailure(0, 'the connection broke')
+        error instanceof ApiFailure ? error : new ApiFailure(0, 'the connection was lost')
       return { failure, hadEvents }
     } finally {
       clearTimeout(silence)
@@ -82,7 +83,7 @@ export class EventFeed<Data> {
   private receive(parser: EventParser, text: string): void {
     for (const { id, type, data } of parser.read(text)) {
       this.lastEventId = id ?? this.lastEventId
-      // The last event before the node cuts a slow reader: it carries no data of the feed.
+      // The node sends a `slow` event before it disconnects a slow consumer. It has no feed data.
       if (data !== '' && type !== 'slow') this.options.receive(JSON.parse(data) as Data)
     }
   }

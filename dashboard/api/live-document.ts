@@ -2,21 +2,24 @@ import { batch, signal } from '@preact/signals'
 import type { ApiClient, ApiFailure } from './api-client.ts'
 
 /**
- * A document of the API that is read again and again while a part of the page shows it and the tab
- * is visible. After a failure the last value stays, together with the reason.
+ * An API response that is polled while a component watches it and the tab is visible. After a
+ * failure, the last value is kept along with the error.
  *
- *     first watcher ─▶ read ─▶ wait ─▶ read … ─▶ last watcher leaves
+ *     first watcher ─▶ fetch ─▶ wait ─▶ fetch … ─▶ last watcher leaves
  */
 export class LiveDocument<Document> {
   readonly document = signal<Document | undefined>(undefined)
   readonly failure = signal<ApiFailure | undefined>(undefined)
-  /** When the document arrived. */
+  /** When the last successful response arrived. */
   receivedAtMs = 0
   private readonly api: ApiClient
   private readonly path: string
   private watchers = 0
   private timer: number | undefined
-  /** `again`: what is being read may be older than what was asked for since. */
+  /**
+   * Whether a fetch is in flight. `again` means that a refresh was requested meanwhile, so the
+   * response may be stale and another fetch must follow.
+   */
   private reading: 'no' | 'once' | 'again' = 'no'
   private everyMs = 0
 
@@ -29,7 +32,7 @@ export class LiveDocument<Document> {
     return this.watchers > 0
   }
 
-  /** Keeps the document fresh until the returned call. */
+  /** Starts polling. Returns a function that stops watching. */
   watch(everyMs: number): () => void {
     this.everyMs = everyMs
     this.watchers += 1
@@ -45,7 +48,7 @@ export class LiveDocument<Document> {
     }
   }
 
-  /** Reads the document now, for example after an action. */
+  /** Refetches immediately, for example after an admin action. */
   async refresh(): Promise<void> {
     if (this.reading !== 'no') {
       this.reading = 'again'
@@ -86,7 +89,7 @@ export class LiveDocument<Document> {
 
 const KEPT_MAX = 40
 
-/** The documents of a page by their paths. A part that comes back shows the last value at once. */
+/** A cache of polled responses by API path, so a remounted component has data immediately. */
 export class LiveDocuments {
   private readonly api: ApiClient
   private readonly byPath = new Map<string, LiveDocument<unknown>>()
@@ -105,7 +108,7 @@ export class LiveDocuments {
     return found as LiveDocument<Document>
   }
 
-  /** Reads every document that is shown, for example with a new token. */
+  /** Refetches every watched document, for example after the token changes. */
   refresh(): void {
     for (const document of this.byPath.values()) if (document.isWatched) void document.refresh()
   }

@@ -19,7 +19,7 @@ import { ClientCommands, SAVE_JOIN_KEY } from './client-commands.ts'
 
 const LIFETIMES = { '1h': 'an hour', '24h': 'a day', '168h': 'a week', '2160h': '90 days' } as const
 
-/** Makes a join key, and shows the command that enrolls a machine with it. */
+/** The "Add an agent" button and dialog, which creates a join key and shows how to enroll. */
 export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element | null {
   const isOpen = useSignal(false)
   if (!useMayWrite()) return null
@@ -37,7 +37,7 @@ export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element 
   )
 }
 
-/** The key lives only here: the page forgets it when the dialog closes. */
+/** The dialog's content. The join key is held only here and is discarded when the dialog closes. */
 function Steps({ made, close }: { made: (() => void) | undefined; close: () => void }) {
   const { api } = useApp()
   const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
@@ -50,8 +50,8 @@ function Steps({ made, close }: { made: (() => void) | undefined; close: () => v
   if (key.value !== undefined)
     return <NewKey joinKey={key.value} isNetwork={isNetwork.value} done={close} />
   return (
-    <DialogForm verb="Make a join key" send={send} cancel={close}>
-      <p>A machine enrolls once with a join key. From then on it renews its own tokens.</p>
+    <DialogForm verb="Create join key" send={send} cancel={close}>
+      <p>A machine enrolls once with a join key and then renews its tokens automatically.</p>
       <KeyFields />
     </DialogForm>
   )
@@ -62,7 +62,7 @@ function KeyFields(): JSX.Element {
   return (
     <>
       <div class="fields">
-        <Field title="Name" hint="For several machines, their beginning: pump-*">
+        <Field title="Name" hint="For several machines, use a prefix: pump-*">
           <input
             name="names"
             required
@@ -71,22 +71,22 @@ function KeyFields(): JSX.Element {
             autocapitalize="off"
           />
         </Field>
-        <Field title="Machines" hint="How many may enroll with the key">
+        <Field title="Machines" hint="How many machines can enroll with this key">
           <input name="uses" type="number" required min={1} defaultValue="1" />
         </Field>
-        <Field title="It serves" hint="Decides which command you get">
+        <Field title="Agent type" hint="Determines which command is shown">
           <select name="serves">
-            <option value="http">a web service on its machine</option>
-            <option value="network">a network of hosts and ports</option>
+            <option value="http">HTTP service on the same machine</option>
+            <option value="network">Network of hosts and ports</option>
           </select>
         </Field>
-        <Field title="Shared endpoints" hint="Optional; its machines serve them as replicas">
+        <Field title="Shared endpoints" hint="Optional; the machines serve these as replicas">
           <input name="shared" placeholder="acme" spellcheck={false} autocapitalize="off" />
         </Field>
-        <Field title="Labels" hint="Optional; commas separate them">
+        <Field title="Labels" hint="Optional; comma-separated">
           <input name="labels" placeholder="fleet=pumps, site=north" spellcheck={false} />
         </Field>
-        <Field title="The key is valid for" hint="Enrolled agents stay after that">
+        <Field title="Key expires after" hint="Agents that have enrolled are not affected">
           <select name="expires_in">
             {Object.entries(LIFETIMES).map(([value, text]) => (
               <option key={value} value={value}>
@@ -95,15 +95,15 @@ function KeyFields(): JSX.Element {
             ))}
           </select>
         </Field>
-        <Field title="A re-imaged machine" hint="It has a new key pair, and asks for its old name">
+        <Field title="Re-imaged machines" hint="A machine that requests its old name with a new key pair">
           <select name="reenroll">
-            <option value="never">is refused</option>
-            <option value="approve">waits for approval</option>
-            <option value="allow">gets the name at once</option>
+            <option value="never">Reject</option>
+            <option value="approve">Ask an operator</option>
+            <option value="allow">Allow immediately</option>
           </select>
         </Field>
         {tenants.length > 0 && (
-          <Field title="Tenant" hint="Whose endpoints the agents serve">
+          <Field title="Tenant" hint="The tenant that owns the agents’ endpoints">
             <select name="tenant">
               <option value="">none</option>
               {tenants.map(({ id }) => (
@@ -115,13 +115,16 @@ function KeyFields(): JSX.Element {
       </div>
       <label>
         <input name="approve" type="checkbox" />
-        Each agent waits for an operator’s approval
+        Require operator approval for each agent
       </label>
     </>
   )
 }
 
-/** Throws for what the node would misread; the node checks all else. */
+/**
+ * Builds the API request from the form. Throws only for input that the node would misinterpret; the
+ * node validates the rest.
+ */
 function requestOf(form: FormData): JoinKeyRequestDocument {
   const field = (name: string): string => ((form.get(name) ?? '') as string).trim()
   const [names, uses] = [field('names'), Number(field('uses'))]
@@ -139,17 +142,17 @@ function requestOf(form: FormData): JoinKeyRequestDocument {
     expires_in: field('expires_in'),
     tenant: field('tenant'),
     approve: form.has('approve'),
-    // A node of 0.3.0 refuses these members, so they are sent only when they matter.
+    // Version 0.3.0 nodes reject these properties, so omit them when they have default values.
     ...(shared.length > 0 && { shared }),
     ...((reenroll === 'approve' || reenroll === 'allow') && { reenroll }),
   }
 }
 
-/** An address for documentation (RFC 5737): the command opens nothing if it is run unchanged. */
+/** A documentation address (RFC 5737), so the command exposes nothing if it is run unchanged. */
 const EXAMPLE_ENTRY = '192.0.2.7:5432'
 
 function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; done: () => void }) {
-  // oxlint-disable-next-line typescript/no-useless-default-assignment -- 0.3.0 sends none
+  // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
   const { id, key, names, uses, shared = [], expires_at: end } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   const name = names.replace('*', '1')
@@ -160,32 +163,32 @@ function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; do
   useEffect(() => done.current?.focus(), [])
   return (
     <div class="steps">
-      <p>1. Run this on the machine. It keeps the key out of the shell’s history.</p>
+      <p>1. Run this on the machine. It keeps the key out of the shell history.</p>
       <Command text={SAVE_JOIN_KEY} />
       <p>2. Paste the key, and press Enter.</p>
       <Command text={key} />
       <p class="label">
-        The key is shown only now. It admits {countOf(uses, 'machine')}, and ends{' '}
+        The key is shown only once. It can enroll {countOf(uses, 'machine')} and expires{' '}
         <Until time={end} />. Its id is <code>{id}</code>.
       </p>
       <p>
-        3. Run this, with{' '}
+        3. Run this command. Replace{' '}
         {props.isNetwork
-          ? `the targets that the agent may reach in place of ${EXAMPLE_ENTRY}.`
-          : 'the port of the service in place of 3000.'}
-        {name !== names && ` Give each machine a name of its own in place of ${name}.`}
+          ? `${EXAMPLE_ENTRY} with the targets that the agent may reach.`
+          : '3000 with the port of your service.'}
+        {name !== names && ` Replace ${name} with a unique name for each machine.`}
       </p>
       <Failure failure={failure} />
       {commands && <Command text={commands.enrollingAgent({ name, endpointId, serves })} />}
       {addresses?.downloads === true && (
         <p class="label">
-          This installs Piko as a service of systemd, and trusts this node with root.
+          This installs Piko as a systemd service. It runs a script from this node as root.
         </p>
       )}
       {addresses && addresses.downloads !== true && (
         <p class="label">
-          The machine needs Piko. With the setting <code>downloads.enabled</code>, this command
-          would fetch it and install a service.
+          Piko must be installed on the machine. If <code>downloads.enabled</code> is set, this
+          command downloads Piko and installs a service instead.
         </p>
       )}
       <div class="row">
@@ -209,7 +212,7 @@ function Arrival({ name, joinKey }: { name: string; joinKey: CreatedJoinKeyDocum
         <>
           {agent.enrollment?.join_key_id === joinKey.id
             ? `${name} has enrolled. `
-            : `Another machine has the name ${name} already. `}
+            : `Another machine already has the name ${name}. `}
           <AgentState agent={agent} />
         </>
       )}

@@ -3,12 +3,15 @@ import type { ListedAgentDocument } from '../../src/server/features/agents/direc
 import type { Written } from '../../src/server/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
-/** Browsers have six connections to a host, and the page goes on reading meanwhile. */
+/**
+ * Concurrent requests per batch. Browsers allow six connections per host, and the page keeps
+ * polling meanwhile.
+ */
 const AT_ONCE = 4
 
-/** One change, for any agent. */
+/** A bulk action that is applied to each selected agent. */
 export interface AgentChange {
-  /** `Approved`. */
+  /** The past-tense verb for the report, such as `Approved`. */
   readonly done: string
   readonly apply: (agent: ListedAgentDocument) => Promise<Written>
 }
@@ -18,35 +21,38 @@ export interface BatchReport {
   readonly total: number
   readonly changed: number
   readonly failures: readonly { readonly agent: ListedAgentDocument; readonly reason: string }[]
-  /** How many agents were not tried, because the node stopped responding. */
+  /** How many agents were skipped because the node stopped responding. */
   readonly untried: number
 }
 
-/** Tells enrolled agents apart. A tenant's id has no slash. */
+/** Returns a unique key for an enrolled agent. Tenant ids cannot contain a slash. */
 export function agentKeyOf({ name, tenant_id: tenant }: ListedAgentDocument): string {
   return tenant === '' ? name : `${tenant}/${name}`
 }
 
-/** The path of an agent in the API, with an action such as `/approve`. */
+/** Builds an agent's API path, with an optional action such as `/approve`. */
 export function agentPath({ name, tenant_id: tenant }: ListedAgentDocument, action = ''): string {
   return `/agents/${encodeURIComponent(name)}${action}?${new URLSearchParams({ tenant })}`
 }
 
-/** Approves the key pair that the page shows, and no other that has asked for the name since. */
+/**
+ * Builds the approval path. It pins the fingerprint shown on the page, so that a different key pair
+ * that has requested the name since then is not approved.
+ */
 export function approvalPath(agent: ListedAgentDocument): string {
   const fingerprint = agent.enrollment?.key_fingerprint
   const path = agentPath(agent, '/approve')
   return fingerprint === undefined ? path : `${path}&key_fingerprint=${fingerprint}`
 }
 
-/** A row is no longer chosen when another key pair has its name. */
+/** Includes the fingerprint, so that a row is deselected if another key pair takes its name. */
 function choiceKeyOf(agent: ListedAgentDocument): string {
   return `${agentKeyOf(agent)} ${agent.enrollment?.key_fingerprint}`
 }
 
 /**
- * The rows that an operator has chosen, and what became of the last change to them. The API changes
- * one agent at a time, so a change can fail for some. These stay chosen, for another attempt.
+ * Tracks the selected agents, and runs bulk actions on them. The API changes one agent at a time,
+ * so an action can partially fail. Failed and skipped agents stay selected for a retry.
  */
 export class AgentBatch {
   readonly chosen = signal<ReadonlySet<string>>(new Set())
@@ -94,9 +100,9 @@ export class AgentBatch {
           writes.push(await apply(agent))
         } catch (error) {
           const isSilent = error instanceof ApiFailure && error.status === 0
-          const doubt = isSilent ? '; the change may have been made' : ''
+          const doubt = isSilent ? '; the change may have been applied' : ''
           reasons.set(agent, describeFailure(error) + doubt)
-          // Each further agent could take the whole timeout.
+          // Skip the remaining agents, since each request could take the full timeout.
           if (isSilent) untried.push(...waiting.splice(0))
         }
         tell()
@@ -111,7 +117,7 @@ export class AgentBatch {
   }
 }
 
-/** What holds for all of the writes, so that the last one hides no warning of an earlier one. */
+/** Merges write results, so that the last write doesn't hide warnings from earlier ones. */
 function weakestOf(writes: readonly Written[]): Written {
   const missing = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
   return {

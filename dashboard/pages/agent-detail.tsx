@@ -18,7 +18,7 @@ import {
 } from './agent-parts.tsx'
 import { LabelEditor, takesLabels } from './label-editor.tsx'
 
-/** One agent: its machine, its tunnels, and how it enrolled. */
+/** The agent detail page: machine, connection and enrollment information. */
 export function AgentDetail(): JSX.Element {
   const { path, query } = useApp().router.route.value
   const name = path[1] ?? ''
@@ -56,7 +56,7 @@ export function AgentDetail(): JSX.Element {
           </span>
         )}
       </header>
-      {isUnknown ? <Empty title="No agent has this name." /> : <Failure failure={failure} />}
+      {isUnknown ? <Empty title="Agent not found." /> : <Failure failure={failure} />}
       {agent !== undefined && <MissingNodes nodes={agent.missing_nodes} />}
       {agent !== undefined && <Attention agent={agent} />}
       {agent !== undefined && (
@@ -73,14 +73,14 @@ export function AgentDetail(): JSX.Element {
   )
 }
 
-/** What an operator has to decide about the agent, if anything. */
+/** Shows a notice if the agent needs operator action: a duplicated key pair or an approval. */
 function Attention({ agent }: { readonly agent: AgentDetailDocument }): JSX.Element | null {
   const { cause, contested } = agent.enrollment ?? {}
   if (agent.duplicated) {
     return (
       <p class="notice">
-        <strong>Several machines use the key pair of this agent.</strong> Remove it, and enroll each
-        machine anew with a folder and a name of its own.
+        <strong>Several machines are using this agent’s key pair.</strong> Remove the agent, then
+        re-enroll each machine with its own name and state directory.
       </p>
     )
   }
@@ -88,7 +88,7 @@ function Attention({ agent }: { readonly agent: AgentDetailDocument }): JSX.Elem
   return (
     <p class="notice">
       <strong>{WAITING_CAUSES[cause].long}</strong>{' '}
-      {contested !== undefined && `It asks for ${contested}, which somebody else served. `}
+      {contested !== undefined && `It requests ${contested}, which was previously served by someone else. `}
       Compare the key fingerprint with the one in the agent’s log.
     </p>
   )
@@ -109,7 +109,7 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
     Connection: [
       ['Tunnels', countText(agent.tunnels)],
       ['Nodes', namesText(agent.nodes)],
-      ['Round trip', rtt === undefined ? '' : latencyText(rtt)],
+      ['RTT', rtt === undefined ? '' : latencyText(rtt)],
       [
         'Endpoints',
         endpoints.length > 0 ? <AgentEndpoints key="ids" agent={agent} max={100} /> : '',
@@ -117,9 +117,9 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
     ],
     Enrollment:
       enrollment === undefined
-        ? [['Enrolled', 'no: it chose this name itself']]
+        ? [['Enrolled', 'no, the name is self-reported']]
         : [
-            [isWaiting ? 'Asked' : 'Enrolled', new Date(enrollment.enrolled_at).toLocaleString()],
+            [isWaiting ? 'Requested' : 'Enrolled', new Date(enrollment.enrolled_at).toLocaleString()],
             ['Key fingerprint', <Fingerprint key="key" agent={agent} />],
             [
               'Join key',
@@ -129,8 +129,8 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
                 </a>
               ),
             ],
-            [isWaiting ? 'Asks for' : 'May listen on', enrollment.listen.join(', ')],
-            ['Shares with replicas', enrollment.shared?.join(', ')],
+            [isWaiting ? 'Requested endpoints' : 'Allowed endpoints', enrollment.listen.join(', ')],
+            ['Shared endpoints', enrollment.shared?.join(', ')],
           ],
   }
 }

@@ -31,12 +31,12 @@ export function AgentState({ agent: { state } }: AgentProps): JSX.Element {
   return <State tone={TONES[state]}>{AGENT_STATES[state]}</State>
 }
 
-/** Marks an agent whose key pair is in use on several machines. */
+/** A tag for an agent whose key pair is in use on several machines. */
 export function Duplicated({ agent }: AgentProps): JSX.Element | null {
   return agent.duplicated ? <span class="tag warning">Duplicated</span> : null
 }
 
-/** In groups of four, which are easier to compare. A copy of the text has no gaps. */
+/** Shows the key fingerprint in groups of four for easy comparison. Copied text has no spaces. */
 export function Fingerprint({ agent }: AgentProps): JSX.Element {
   const groups = agent.enrollment?.key_fingerprint?.match(/.{1,4}/g) ?? []
   return (
@@ -48,24 +48,28 @@ export function Fingerprint({ agent }: AgentProps): JSX.Element {
   )
 }
 
-/** Why an agent waits: in a few words, and what an approval means. */
+/** Why an agent is pending approval: a short label, and an explanation for the approver. */
 export const WAITING_CAUSES = {
-  new: { short: 'New', long: 'Its join key asks for an approval.' },
+  new: { short: 'New', long: 'The agent’s join key requires approval.' },
   reimaged: {
     short: 'Re-imaged',
-    long: 'A new key pair asks for this name. An approval shuts out the old one.',
+    long: 'A new key pair is requesting this name. Approving it locks out the old key pair.',
   },
   forgotten: {
     short: 'Forgotten',
-    long: 'It says that it was enrolled before, as after a restore. Nothing proves that.',
+    long: 'The agent claims that it was enrolled before, as happens after a restore. This cannot ' +
+      'be verified.',
   },
 } as const
 
-/** Undefined for a new agent that takes nothing from another: one press approves it. */
+/**
+ * Returns the confirmation prompt for an approval. Undefined for a new agent with no contested
+ * endpoints, which needs no confirmation.
+ */
 function approvalQuestion({ enrollment }: ListedAgentDocument): string | undefined {
   const { cause = 'new', contested } = enrollment ?? {}
-  if (contested !== undefined) return `Somebody else served ${contested}. Approve all the same?`
-  return cause === 'new' ? undefined : `${WAITING_CAUSES[cause].long} Is the fingerprint right?`
+  if (contested !== undefined) return `${contested} was previously served by someone else. Approve anyway?`
+  return cause === 'new' ? undefined : `${WAITING_CAUSES[cause].long} Does the fingerprint match?`
 }
 
 export function LastSeen({ agent: { tunnels, last_seen: seen } }: AgentProps): JSX.Element {
@@ -82,7 +86,7 @@ export function AgentLabels({ agent }: AgentProps): JSX.Element {
   return <Labels labels={labelTexts(agent.labels)} page="agents" />
 }
 
-/** Links to the first endpoints of an agent, and the number of the others. */
+/** Links to the agent's first `max` endpoints, followed by a count of the rest. */
 export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: number }): JSX.Element {
   const { endpoints, endpoint_tenant_id: tenant } = agent
   return (
@@ -100,7 +104,7 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
   )
 }
 
-/** What an operator can do with an enrolled agent in its state. */
+/** The action buttons for an enrolled agent: approve, remove or clear, depending on its state. */
 export function AgentActions(
   props: AgentProps & { readonly done: () => void },
 ): JSX.Element | null {
@@ -109,8 +113,8 @@ export function AgentActions(
   if (enrollment === undefined) return null
   const ending =
     enrollment.cause === 'reimaged'
-      ? 'Neither its old key pair nor the new one can connect again.'
-      : 'Its tunnels end, and it cannot connect again.'
+      ? 'Neither its old key pair nor the new one will be able to connect.'
+      : 'Its tunnels will be closed, and it will not be able to reconnect.'
   const run = (method: 'POST' | 'DELETE', path: string) => async (): Promise<string> => {
     await api.call(method, path)
     props.done()

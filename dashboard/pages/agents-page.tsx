@@ -28,9 +28,9 @@ import {
 import { BatchOutcome, ChooseBox, ChosenAgents } from './chosen-agents.tsx'
 
 const STATES = { all: 'All', ...AGENT_STATES } as const
-const ORDERS = { name: 'By name', recent: 'Last seen first', silent: 'Longest unseen' } as const
+const ORDERS = { name: 'By name', recent: 'Most recently seen', silent: 'Least recently seen' } as const
 
-/** The agents that the cluster knows, online or not; the server searches and sorts them. */
+/** Lists all known agents, online or not. Searching and sorting happen on the server. */
 export function AgentsPage(): JSX.Element {
   const { api, router } = useApp()
   const { query } = router.route.value
@@ -130,12 +130,12 @@ function AgentTable({ found: { agents, total }, batch, changed }: TableProps): J
   )
 }
 
-/** Only an enrolled agent has a record that an operator can change. */
+/** Only enrolled agents have a record that an operator can modify. */
 function isEnrolled({ enrollment }: ListedAgentDocument): boolean {
   return enrollment !== undefined
 }
 
-/** The column of names, with a box before each enrolled agent. */
+/** Builds the name column, with a selection checkbox for each enrolled agent. */
 function withChoice(
   batch: AgentBatch,
   enrolled: readonly ListedAgentDocument[],
@@ -144,14 +144,14 @@ function withChoice(
     title: NAME.title,
     head: (
       <div class="choosable">
-        <ChooseBox batch={batch} agents={enrolled} label="Choose all shown" />
+        <ChooseBox batch={batch} agents={enrolled} label="Select all shown" />
         <div>{NAME.title}</div>
       </div>
     ),
     cell: (agent) => (
       <div class="choosable">
         {isEnrolled(agent) && (
-          <ChooseBox batch={batch} agents={[agent]} label={`Choose ${agentKeyOf(agent)}`} />
+          <ChooseBox batch={batch} agents={[agent]} label={`Select ${agentKeyOf(agent)}`} />
         )}
         <div>{NAME.cell(agent)}</div>
       </div>
@@ -161,12 +161,12 @@ function withChoice(
 
 function NoAgents({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
   return isSearch ? (
-    <Empty title="No agent matches.">
-      <p>Each word must be part of a name, state, version, platform, address, label or endpoint.</p>
+    <Empty title="No matching agents.">
+      <p>Each word must appear in a name, state, version, platform, address, label or endpoint.</p>
     </Empty>
   ) : (
     <Empty title="No agent has connected yet.">
-      <p>“Add an agent” makes a join key, and shows the command that enrolls a machine with it.</p>
+      <p>“Add an agent” creates a join key and shows the command to enroll a machine.</p>
     </Empty>
   )
 }
@@ -227,7 +227,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
     ),
   },
   {
-    title: 'Round trip',
+    title: 'RTT',
     isNumber: true,
     cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : latencyText(rtt)),
   },

@@ -13,7 +13,7 @@ import { CertificateActions, NewAccount } from './certificate-actions.tsx'
 
 const SHOWN_MAX = 20
 
-/** In the order of the list: what needs an operator comes first. */
+/** The tone of each certificate state. Also the sort order: states that need attention first. */
 const TONES = {
   failing: 'bad',
   deferred: 'warning',
@@ -36,7 +36,7 @@ const COLUMNS: readonly Column<CertificateDocument>[] = [
     cell: ({ next_attempt: next, explanation_url: why }) => (
       <>
         {next && <Until time={next} />}
-        {why && <span class="detail">Explained at {why}</span>}
+        {why && <span class="detail">Explanation: {why}</span>}
       </>
     ),
   },
@@ -48,13 +48,13 @@ interface Props {
   readonly changed: () => void
 }
 
-/** The certificates that the cluster orders itself, and why an order fails. */
+/** Lists the ACME certificates that the cluster manages, with the last error of failed orders. */
 export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
   const { directory, account_url: account, certificates } = of
   const mayWrite = useMayWrite()
   const actions: Column<CertificateDocument> = {
     title: 'Actions',
-    // A new certificate ends what the buttons have said about the one before.
+    // Keyed by issue time, so that a new certificate resets the buttons' status messages.
     cell: (one) => <CertificateActions key={one.issued} of={one} changed={changed} />,
   }
   const sorted = certificates.toSorted(
@@ -71,9 +71,9 @@ export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
         keyOf={({ name }) => name}
       />
       <p class="label">
-        From {directory}
-        {account && `, with the account ${account}`}.
-        {more > 0 && ` piko status certificates shows ${countText(more)} more.`}
+        ACME directory {directory}
+        {account && `, account ${account}`}.
+        {more > 0 && ` Run piko status certificates to see ${countText(more)} more.`}
       </p>
       {account && <NewAccount changed={changed} />}
     </section>

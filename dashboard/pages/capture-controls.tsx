@@ -17,19 +17,19 @@ interface ReaderProps {
   readonly reader: CaptureReader
 }
 
-/** Begins the first capture of an endpoint. */
+/** The empty state of the capture page, with a button to start a capture. */
 export function CaptureStart({ reader }: ReaderProps): JSX.Element {
   const duration = useSignal<Duration>('1m')
   const start = async (): Promise<string> => {
     await reader.start(duration.value)
-    return 'All nodes begin to record.'
+    return 'Recording is starting on all nodes.'
   }
-  if (!useMayWrite()) return <Empty title="Nobody has captured the requests of this endpoint." />
+  if (!useMayWrite()) return <Empty title="There is no capture for this endpoint." />
   return (
-    <Empty title="Record every request of this endpoint.">
+    <Empty title="Record every request to this endpoint.">
       <p>
-        All nodes record its requests with their header fields, without credentials. You can read
-        them meanwhile, and for an hour afterwards.
+        All nodes record the endpoint’s requests and their headers, excluding credentials. You can
+        view them during the capture and for an hour afterwards.
       </p>
       <div class="tools">
         <DurationChoice duration={duration} />
@@ -39,7 +39,7 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
   )
 }
 
-/** Another capture, in the place of one that is over. */
+/** A button that replaces a finished capture with a new one. */
 function Again({ reader }: ReaderProps): JSX.Element {
   const duration = useSignal<Duration>('1m')
   const start = async (): Promise<string> => {
@@ -48,7 +48,7 @@ function Again({ reader }: ReaderProps): JSX.Element {
   }
   const question = (
     <>
-      New requests take the place of these, for <DurationChoice duration={duration} />
+      Discard these requests and capture for <DurationChoice duration={duration} />
     </>
   )
   return <Action label="Capture again" question={question} run={start} />
@@ -67,13 +67,13 @@ function DurationChoice({ duration }: { readonly duration: Signal<Duration> }): 
 
 interface ControlsProps extends ReaderProps {
   readonly capture: CapturedRequestsDocument
-  /** Those that are saved. */
+  /** The requests to include in the HAR export. */
   readonly requests: readonly CapturedRequest[]
-  /** Of the endpoint. */
+  /** The endpoint id, used for the HAR file name. */
   readonly name: string
 }
 
-/** What can be done with a capture and its requests. */
+/** The buttons of a capture: stop or restart, save as HAR, and delete. */
 export function CaptureControls({ reader, capture, requests, name }: ControlsProps): JSX.Element {
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
@@ -101,7 +101,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       <Action
         key="delete"
         label="Delete"
-        question="Its requests are gone then, for all operators."
+        question="The captured requests will be deleted for all operators."
         run={remove}
       />
     </>

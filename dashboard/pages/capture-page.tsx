@@ -15,14 +15,14 @@ import type { CommandEndpoint } from './client-commands.ts'
 import { RequestRow } from './request-row.tsx'
 import { STATUSES } from './requests-page.tsx'
 
-/** Rows that come first, and with each request for more. */
+/** How many rows are shown initially, and added by each click on "Show more". */
 const ROWS = 200
 
 interface CapturePageProps {
   readonly endpoint: Required<CommandEndpoint>
 }
 
-/** Records every request of an endpoint for a while, and shows what was recorded. */
+/** The capture page, which records all requests to an endpoint for a set time and lists them. */
 export function CapturePage({ endpoint }: CapturePageProps): JSX.Element {
   const { api, router } = useApp()
   const { id, tenantId } = endpoint
@@ -86,24 +86,24 @@ function Progress({ capture }: { readonly capture: CapturedRequestsDocument }): 
   }
   return (
     <State tone="idle">
-      Ended <Age of={until} /> ago; it is deleted <Until time={keptUntil} />
+      Ended <Age of={until} /> ago; will be deleted <Until time={keptUntil} />
     </State>
   )
 }
 
-/** What the list does not contain. */
+/** Notes on what the capture is missing: dropped requests and bodies. */
 function Remarks({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
   const { dropped, bodies } = capture
   return (
     <>
       {dropped > 0 && (
         <p class="notice">
-          {countText(dropped)} earlier requests gave way: nodes keep the latest 5,000, or 8 MiB.
+          {countText(dropped)} older requests were dropped: nodes keep at most 5,000 or 8 MiB.
         </p>
       )}
       {!bodies && (
         <p class="label remark">
-          Without bodies: <code>admin.inspector.bodies</code> is off.
+          Bodies are not recorded: <code>admin.inspector.bodies</code> is off.
         </p>
       )}
     </>
@@ -118,15 +118,15 @@ interface RequestsProps {
 function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
   const open = useSignal<number | undefined>(undefined)
   const rows = useSignal(ROWS)
-  /** What was there when a row was opened: further requests would push it away. */
+  /** The list as it was when a row was expanded, so that new requests don't scroll the row away. */
   const held = useSignal<readonly CapturedRequest[] | undefined>(undefined)
   if (requests.length === 0) {
     return isRunning ? (
       <Empty title="Waiting for the next request.">
-        <p>Requests appear here when they end, connections when they open.</p>
+        <p>Requests appear here when they complete, and connections when they open.</p>
       </Empty>
     ) : (
-      <Empty title="No request was recorded." />
+      <Empty title="No requests were recorded." />
     )
   }
   const toggle = (key: number): void => {

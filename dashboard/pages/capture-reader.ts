@@ -7,35 +7,35 @@ import type {
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import type { LoggedRequest } from './request-log.ts'
 
-/** What the page keeps; older requests are dropped. */
+/** How many requests the page keeps. Older ones are dropped. */
 const KEPT_MAX = 5_000
 
-/** How often the nodes are asked for new requests, while the capture runs and after it. */
+/** The polling intervals while the capture is running and after it has finished. */
 const RUNNING_MS = 1_000
 const OVER_MS = 5_000
 
-/** Another node than the one that started a capture may not know it for so long. */
+/** How long a new capture may take to reach the other nodes. A 404 in that time is ignored. */
 const SPREAD_MS = 3_000
 
 export type CapturedRequest = LoggedRequest & CapturedRequestDocument
 
-/** Reads the capture of an endpoint page by page, and then what is recorded since. */
+/** Pages through an endpoint's capture, then polls for newly recorded requests. */
 export class CaptureReader {
-  /** Undefined: there is none, or nothing was read yet. */
+  /** Undefined if there is no capture, or if nothing has been loaded yet. */
   readonly capture = signal<CapturedRequestsDocument | undefined>(undefined)
   /** Newest first. */
   readonly requests = signal<readonly CapturedRequest[]>([])
   readonly failure = signal<ApiFailure | undefined>(undefined)
-  /** Whether the nodes said that there is no capture. */
+  /** True if the API reported that there is no capture. */
   readonly isMissing = signal(false)
-  /** Below `/endpoints`, with the tenant. */
+  /** Builds the capture's API path, including the tenant and an optional action such as `/stop`. */
   readonly path: (action?: string) => string
   private readonly api: ApiClient
   private timer: number | undefined
   private cursor = ''
   private count = 0
   private startedAtMs = -Infinity
-  /** Responses to earlier questions are old after an action. */
+  /** Incremented for each poll, so that responses to superseded polls can be ignored. */
   private question = 0
 
   constructor(api: ApiClient, { id, tenantId }: { id: string; tenantId: string }) {
@@ -45,7 +45,7 @@ export class CaptureReader {
       `/endpoints/${encodeURIComponent(id)}/capture${action}?tenant=${tenant}`
   }
 
-  /** Reads until the returned call. */
+  /** Starts polling. Returns a function that stops it. */
   open(): () => void {
     document.addEventListener('visibilitychange', this.wake)
     this.wake()
@@ -101,7 +101,7 @@ export class CaptureReader {
 
   private receive(found: CapturedRequestsDocument): void {
     batch(() => {
-      // An operator has started another one.
+      // A different start time means that an operator has started a new capture.
       if (this.capture.value?.since !== found.since) this.forget()
       const added = found.requests
         .map((request) => ({ ...request, key: this.count++ }))

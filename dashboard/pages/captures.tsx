@@ -13,7 +13,7 @@ function useCaptures(): readonly CaptureDocument[] {
   return useDocument<CapturesDocument>('/captures', 3_000).value?.captures ?? []
 }
 
-/** Leads to the capture of an endpoint, and says whether one is running. */
+/** Links to an endpoint's capture page and shows whether a capture is running. */
 export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> }) {
   const { id, tenantId } = endpoint
   const capture = useCaptures().find(
@@ -35,7 +35,7 @@ export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> 
   )
 }
 
-/** All captures, with the way to them; nothing without one. */
+/** Lists links to all captures. Renders nothing if there are none. */
 export function CaptureList(): JSX.Element | null {
   const captures = useCaptures()
   if (captures.length === 0) return null

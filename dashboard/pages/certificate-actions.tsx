@@ -10,11 +10,11 @@ import { Action } from '../parts/action.tsx'
 import { sentence } from '../parts/state.tsx'
 
 interface ChangeProps {
-  /** Is called after the cluster has done something. */
+  /** Called after an action succeeds. */
   readonly changed: () => void
 }
 
-/** The buttons of one name. */
+/** The renew and revoke buttons for one certificate. */
 export function CertificateActions({
   of: { name, state, expires, revoked, next_attempt: next },
   changed,
@@ -24,7 +24,7 @@ export function CertificateActions({
     const path = `/certificates/${encodeURIComponent(name)}/${verb}`
     const result = await api.call<RequestedDocument | RevokedDocument>('POST', path)
     changed()
-    const done = 'next' in result ? 'Revoked.' : 'An order is on its way.'
+    const done = 'next' in result ? 'Revoked.' : 'A certificate is being ordered.'
     return [done, ...(result.warnings ?? []).map(sentence)].join(' ')
   }
   const isCurrent = expires !== undefined && Date.parse(expires) > nowMs.value
@@ -34,14 +34,14 @@ export function CertificateActions({
       {isWanted && (
         <Action
           label={expires === undefined ? 'Order now' : 'Renew'}
-          question={state === 'valid' ? 'It gets a new certificate with a new key.' : undefined}
+          question={state === 'valid' ? 'A new certificate will be issued with a new key.' : undefined}
           run={async () => call('renew')}
         />
       )}
       {isCurrent && revoked === undefined && (
         <Action
           label="Revoke"
-          question="Clients may refuse it until the next one has arrived. This cannot be undone."
+          question="Clients may reject the certificate until its replacement is issued. This cannot be undone."
           run={async () => call('revoke')}
         />
       )}
@@ -54,12 +54,12 @@ export function NewAccount({ changed }: ChangeProps): JSX.Element {
   const replace = async (): Promise<string> => {
     await api.call<AccountDocument>('POST', '/acme/account')
     changed()
-    return 'The cluster has a new account.'
+    return 'A new ACME account was created.'
   }
   return (
     <Action
       label="New account"
-      question="The certificates stay in use. A CAA record with accounturi needs the new URL."
+      question="Existing certificates stay in use. CAA records with accounturi must be updated to the new URL."
       run={replace}
     />
   )

@@ -14,11 +14,11 @@ import { LabelEditor, takesLabels } from './label-editor.tsx'
 
 interface BatchProps {
   readonly batch: AgentBatch
-  /** The enrolled agents that the page shows. No change reaches a row that is out of sight. */
+  /** The enrolled agents shown on the page. Bulk actions never affect rows that aren't shown. */
   readonly agents: readonly ListedAgentDocument[]
 }
 
-/** Chooses these rows, or none of them. */
+/** A checkbox that selects or deselects the given agents. */
 export function ChooseBox({ batch, agents, label }: BatchProps & { label: string }): JSX.Element {
   const count = agents.filter((agent) => batch.has(agent)).length
   return (
@@ -33,7 +33,7 @@ export function ChooseBox({ batch, agents, label }: BatchProps & { label: string
   )
 }
 
-/** What can be done with the chosen rows. Each button counts the agents that it applies to. */
+/** The bulk action bar. Each button shows how many of the selected agents it applies to. */
 export function ChosenAgents(props: BatchProps & { readonly changed: () => void }): JSX.Element {
   const { api } = useApp()
   const { batch, agents, changed } = props
@@ -51,22 +51,22 @@ export function ChosenAgents(props: BatchProps & { readonly changed: () => void 
     apply: async (agent) => api.call('POST', pathOf(agent)),
   })
   return (
-    <div class="tools chosen" role="group" aria-label="Chosen agents">
-      <strong>{countText(chosen.length)} chosen</strong>
+    <div class="tools chosen" role="group" aria-label="Selected agents">
+      <strong>{countText(chosen.length)} selected</strong>
       {chosen.length < agents.length && (
         <button type="button" class="link" onClick={() => batch.choose(agents, true)}>
-          Choose all {countText(agents.length)} shown
+          Select all {countText(agents.length)} shown
         </button>
       )}
       <button type="button" class="link" onClick={() => batch.chooseNone()}>
-        Choose none
+        Clear selection
       </button>
       {!batch.isRunning.value && (
         <span class="actions">
           {waiting.length > 0 && (
             <Action
               label={`Approve ${countText(waiting.length)}`}
-              question={`Let ${namesOf(waiting)} connect?${doubtAbout(waiting)}`}
+              question={`Allow ${namesOf(waiting)} to connect?${doubtAbout(waiting)}`}
               run={async () => run(waiting, post('Approved', approvalPath))}
             />
           )}
@@ -80,7 +80,7 @@ export function ChosenAgents(props: BatchProps & { readonly changed: () => void 
           {admitted.length > 0 && (
             <Action
               label={`Remove ${countText(admitted.length)}`}
-              question={`End the tunnels of ${namesOf(admitted)}, and refuse new ones?`}
+              question={`Disconnect ${namesOf(admitted)} and reject new tunnels?`}
               run={async () =>
                 run(
                   admitted,
@@ -95,12 +95,15 @@ export function ChosenAgents(props: BatchProps & { readonly changed: () => void 
   )
 }
 
-/** Anybody can claim to be forgotten, so such an agent must not slip in among many new ones. */
+/**
+ * Returns a fingerprint warning for agents that are re-imaged, forgotten or contested. Anyone can
+ * claim to be a forgotten agent, so these must not be approved unnoticed in a batch of new ones.
+ */
 function doubtAbout(waiting: readonly ListedAgentDocument[]): string {
   const doubtful = waiting.filter(({ enrollment }) => {
     return (enrollment?.cause ?? 'new') !== 'new' || enrollment?.contested !== undefined
   })
-  return doubtful.length === 0 ? '' : ` First compare the key fingerprint of ${namesOf(doubtful)}.`
+  return doubtful.length === 0 ? '' : ` First verify the key fingerprint of ${namesOf(doubtful)}.`
 }
 
 const NAMES_MAX = 3
@@ -111,7 +114,7 @@ function namesOf(agents: readonly ListedAgentDocument[]): string {
   return new Intl.ListFormat('en-GB').format(names)
 }
 
-/** How far a change has come, and each agent for which it failed. */
+/** Shows the progress of a bulk action and lists the agents for which it failed. */
 export function BatchOutcome({ batch }: Pick<BatchProps, 'batch'>): JSX.Element {
   const report = batch.report.value
   if (report === undefined) return <div role="status" />
@@ -127,7 +130,7 @@ export function BatchOutcome({ batch }: Pick<BatchProps, 'batch'>): JSX.Element 
             {batch.isRunning.value ? '…' : '.'}
           </strong>
           {failures.length > 0 && ` ${countText(failures.length)} failed.`}
-          {untried > 0 && ` The node stopped responding, with ${countText(untried)} not yet tried.`}
+          {untried > 0 && ` The node stopped responding; ${countText(untried)} skipped.`}
         </span>
         {!batch.isRunning.value && (
           <button type="button" class="link" onClick={() => (batch.report.value = undefined)}>

@@ -22,17 +22,17 @@ test.each([
     { needs_token: true },
     `curl http://ops.example:8000 -H 'x-piko-endpoint: a' -H "x-piko-authorization: Bearer $TOKEN"`,
   ],
-])('ClientCommands: a request to %s with %j', (id, proxy, command) => {
+])('ClientCommands: builds the curl command for %s with proxy port %j', (id, proxy, command) => {
   expect(commands(proxy).curl({ id })).toBe(command)
 })
 
-test('ClientCommands: an endpoint of a tenant needs both names', () => {
+test("ClientCommands: sends the endpoint and tenant headers for a tenant's endpoint", () => {
   expect(commands(WILDCARD).curl({ id: 'shop', tenantId: 'acme' })).toBe(
     "curl https://piko.example -H 'x-piko-endpoint: shop' -H 'x-piko-tenant-id: acme'",
   )
 })
 
-test('ClientCommands: an agent gets a token where the port asks for one', () => {
+test('ClientCommands: adds a token flag to the agent command if the upstream port requires one', () => {
   expect(commands({}, { needs_token: true }).agent({ id: 'a' }, 3000)).toBe(
     'piko agent http a 3000 --connect.url http://ops.example:8001 --connect.token "$TOKEN"',
   )
@@ -51,10 +51,10 @@ test.each([
     undefined,
     "--connect.url https://piko.example -- 5432 '--connect.url=http://a'",
   ],
-])('ClientCommands: a local port for %j and the target %s', (endpoint, target, rest) => {
+])('ClientCommands: builds the forward command for %j and target %s', (endpoint, target, rest) => {
   expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
 })
 
-test('localPortOf: no port needs root', () => {
+test('localPortOf: avoids privileged ports', () => {
   expect(['db:5432', '[fd00::7]:22'].map(localPortOf)).toEqual([5432, 10_022])
 })

@@ -4,7 +4,7 @@ import type {
 } from '../../src/server/features/nodes/addresses.ts'
 import { shellWord } from '../../src/std/shell-word.ts'
 
-/** The endpoint that a command is about. */
+/** Identifies the endpoint that a command refers to. */
 export interface CommandEndpoint {
   readonly id: string
   readonly tenantId?: string
@@ -13,19 +13,22 @@ export interface CommandEndpoint {
 interface EnrollingAgent {
   readonly name: string
   readonly endpointId: string
-  /** A web service at a port of its machine, or a network with this entry in its allow-list. */
+  /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
   readonly serves: { readonly port: number } | { readonly allow: string }
 }
 
 const JOIN_KEY_FILE = 'join.key'
 
-/** Reads a join key from the terminal, so that no list of processes and no history has it. */
+/**
+ * A shell command that saves a join key read from the terminal, which keeps the key out of the
+ * process list and the shell history.
+ */
 export const SAVE_JOIN_KEY = `(umask 077; printf 'Join key: '; head -n 1 > ${JOIN_KEY_FILE})`
 
-/** Commands for clients and agents of this cluster, ready to be copied to a POSIX shell. */
+/** Builds client and agent commands for this cluster, quoted for a POSIX shell. */
 export class ClientCommands {
   private readonly addresses: AddressesDocument
-  /** The host name of ports that have no URL of their own: that of this page. */
+  /** The dashboard's hostname, used for ports that have no configured URL. */
   private readonly hostname: string
 
   constructor(addresses: AddressesDocument, hostname: string) {
@@ -34,8 +37,9 @@ export class ClientCommands {
   }
 
   /**
-   * A request to the endpoint. `https://*.piko.example.com` has the endpoint as its first label;
-   * other URLs need a header field, and so do names that are no host labels.
+   * Builds a curl command for the endpoint. With a wildcard URL such as
+   * `https://*.piko.example.com`, the endpoint id becomes the subdomain. Other URLs need the
+   * `x-piko-endpoint` header, as do tenant endpoints and ids that aren't valid DNS labels.
    */
   curl({ id, tenantId = '' }: CommandEndpoint): string {
     const { proxy } = this.addresses
@@ -50,28 +54,29 @@ export class ClientCommands {
     return `curl ${url.replace('*.', '')}${name}${tenant}${token}`
   }
 
-  /** Makes a TCP endpoint a port of this machine; with `target`, one target of a network. */
+  /** Builds a command that forwards a local port to a TCP endpoint, or to a network's `target`. */
   forward({ id, tenantId }: CommandEndpoint, port: number, target?: string): string {
     const flags = target === undefined ? [] : [`--target ${shellWord(target)}`]
     const all = [...flags, ...this.connectFlags('proxy', tenantId)]
     return commandParts('piko forward tcp', [String(port), id], all).join(' ')
   }
 
-  /** A proxy on this machine that leads to every target of a network. */
+  /** Builds a command that runs a local SOCKS proxy for all targets of a network. */
   socks({ id, tenantId }: CommandEndpoint): string {
     const flags = this.connectFlags('proxy', tenantId)
     return commandParts('piko forward socks', ['1080', id], flags).join(' ')
   }
 
-  /** An agent for a service at this port of its machine. */
+  /** Builds a command that runs an agent for the HTTP service on a local port. */
   agent({ id, tenantId }: CommandEndpoint, port: number): string {
     const flags = this.connectFlags('upstream', tenantId)
     return commandParts('piko agent http', [id, String(port)], flags).join(' ')
   }
 
   /**
-   * An agent that enrolls with the key of SAVE_JOIN_KEY, which decides its tenant. If the node
-   * hands out the program, the command fetches it and installs a service.
+   * Builds a command that enrolls an agent with the key saved by SAVE_JOIN_KEY. The key determines
+   * the tenant. If the node serves downloads, the command downloads Piko and installs it as a
+   * service.
    */
   enrollingAgent({ name, endpointId, serves }: EnrollingAgent): string {
     const url = this.urlOf(this.addresses.upstream)
@@ -111,7 +116,10 @@ export class ClientCommands {
   }
 }
 
-/** An agent chooses the name of its endpoint. After `--`, no name can pass for a flag. */
+/**
+ * Splits a command into parts. Agents choose their endpoint ids, so if an operand starts with `-`,
+ * the operands go after `--`, where they cannot be mistaken for flags.
+ */
 function commandParts(start: string, operands: readonly string[], flags: readonly string[]) {
   const words = operands.map(shellWord).join(' ')
   return operands.some((operand) => operand.startsWith('-'))
@@ -119,7 +127,7 @@ function commandParts(start: string, operands: readonly string[], flags: readonl
     : [`${start} ${words}`, ...flags]
 }
 
-/** The port of a target such as `db:5432` on this machine, moved if it would need root. */
+/** Picks a local port for a target such as `db:5432`. Privileged ports are shifted by 10,000. */
 export function localPortOf(target: string): number {
   const port = Number(target.slice(target.lastIndexOf(':') + 1))
   return port < 1_024 ? port + 10_000 : port

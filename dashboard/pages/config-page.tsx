@@ -10,11 +10,11 @@ import { SearchField } from '../parts/search-field.tsx'
 import { Empty, Failure } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 
-const SHOWN = { set: 'Without defaults', all: 'All settings' } as const
+const SHOWN = { set: 'Non-default settings', all: 'All settings' } as const
 
 const SOURCES = { flag: 'Flag', file: 'File', default: 'Default' } as const
 
-/** The configuration in force on the node that responds. */
+/** Shows the effective configuration of the node that serves the dashboard. */
 export function ConfigPage(): JSX.Element {
   const { router } = useApp()
   const { query } = router.route.value
@@ -41,7 +41,7 @@ export function ConfigPage(): JSX.Element {
         />
         {value !== undefined && (
           <span class="label count">
-            of {value.node_id}, read <Age of={value.loaded_at} /> ago
+            node {value.node_id}, loaded <Age of={value.loaded_at} /> ago
           </span>
         )}
       </header>
@@ -55,9 +55,9 @@ export function ConfigPage(): JSX.Element {
         />
       )}
       {value !== undefined && settings.length === 0 && (
-        <Empty title={q === '' ? 'This node has its defaults only.' : 'No setting has this name.'}>
+        <Empty title={q === '' ? 'This node uses only default settings.' : 'No matching settings.'}>
           <p>
-            All settings with their meaning: <code>piko help server</code>
+            For a description of all settings, run <code>piko help server</code>
           </p>
         </Empty>
       )}
@@ -69,15 +69,15 @@ const COLUMNS: readonly Column<SettingDocument>[] = [
   { title: 'Setting', cell: ({ name }) => <code class="word">{name}</code> },
   { title: 'Value', cell: ({ value }) => <code>{valueText(value)}</code> },
   {
-    title: 'From',
+    title: 'Source',
     cell: ({ source, needs_restart: isWaiting }) => (
       <>
         {SOURCES[source]}
-        {isWaiting && <span class="detail error">The file differs: restart the node</span>}
+        {isWaiting && <span class="detail error">Changed in the file; restart the node</span>}
       </>
     ),
   },
-  { title: 'Changes', cell: ({ reloads }) => (reloads ? 'At once' : 'After a restart') },
+  { title: 'Changes apply', cell: ({ reloads }) => (reloads ? 'Immediately' : 'After a restart') },
 ]
 
 function valueText(value: unknown): string {

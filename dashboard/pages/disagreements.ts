@@ -1,8 +1,8 @@
 import type { NodeDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 
 /**
- * Which nodes see another one differently than the node that responded, in sentences. Right after a
- * node joined or left, nodes disagree for a moment.
+ * Returns a message for each peer status on which another node disagrees with the node that served
+ * the request. Brief disagreement is normal right after a node joins or leaves.
  */
 export function disagreements(nodes: readonly NodeDocument[]): string[] {
   const status = new Map(nodes.map((node) => [node.id, node.status]))

@@ -10,7 +10,7 @@ interface AccessProps {
   readonly endpoint: Required<CommandEndpoint>
 }
 
-/** The rules of an endpoint, and which of them decides over a path. */
+/** Lists an endpoint's access rules and explains which of them apply to a given path. */
 export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
   const path = useSignal('/')
   const url = path.value.startsWith('/') ? path.value : `/${path.value}`
@@ -21,12 +21,12 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
     { title: 'Rule', cell: ({ number, name }) => `${number} (${name ?? 'configuration'})` },
     { title: 'Endpoints', cell: (rule) => rule.endpoint },
     { title: 'Path', cell: (rule) => rule.path ?? 'all' },
-    { title: 'Admits', cell: ({ admits }) => admits },
+    { title: 'Allows', cell: ({ admits }) => admits },
     { title: 'Applies', cell: ({ number }) => (applied.includes(number) ? <b>yes</b> : 'no') },
   ]
   return (
     <section>
-      <h2>Who may call it</h2>
+      <h2>Access rules</h2>
       <p class="question">
         <input
           aria-label="Path"
@@ -35,7 +35,7 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
         />
         {value !== undefined && (
           <span>
-            admits <b>{value.admits}</b>: {value.why}.
+            allows <b>{value.admits}</b>: {value.why}.
           </span>
         )}
       </p>

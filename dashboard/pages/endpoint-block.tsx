@@ -20,12 +20,12 @@ const DURATIONS = {
 type Duration = keyof typeof DURATIONS
 
 export interface ShownBlock {
-  /** Undefined while the endpoint is served. */
+  /** Undefined if the endpoint is not blocked. */
   readonly value: BlockDocument | undefined
   readonly refresh: () => void
 }
 
-/** The block of an endpoint. */
+/** Polls the block list and returns the endpoint's block, if any. */
 export function useBlock({ id, tenantId }: Required<CommandEndpoint>): ShownBlock {
   const { value, refresh } = useDocument<BlocksDocument>('/blocks', 5_000)
   const found = value?.blocks.find((block) => {
@@ -39,7 +39,7 @@ interface BlockProps {
   readonly block: ShownBlock
 }
 
-/** Takes an endpoint out of service for a while, or shows that it is. */
+/** Shows a button that temporarily blocks an endpoint or, if it is blocked, a notice. */
 export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const { api } = useApp()
   const duration = useSignal<Duration>('1h')
@@ -53,14 +53,14 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const end = async (): Promise<string> => {
     await api.call('DELETE', path)
     block.refresh()
-    return 'Its agents are back within 10 s.'
+    return 'Its agents will reconnect within 10 s.'
   }
   if (block.value !== undefined) {
     const { until, reason } = block.value
     return (
       <div class="notice row">
         <p>
-          An operator blocked this endpoint. Clients get 403 and agents are refused; it ends{' '}
+          An operator blocked this endpoint. Clients get 403 and agents are rejected. The block expires{' '}
           <Until time={until} />.{reason !== undefined && ` Reason: ${reason}`}
         </p>
         <Action key="end" label="Unblock" run={end} />
@@ -69,7 +69,7 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   }
   const question = (
     <>
-      Clients get 403 and agents are refused for{' '}
+      Clients get 403 and agents are rejected for{' '}
       <Choice
         label="Duration"
         value={duration.value}

@@ -10,12 +10,12 @@ import { Age } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
 import { NetworkLink } from './services-page.tsx'
 
-/** One listener of a network, with all its tunnels. */
+/** One listener that serves a network, with all of its tunnels. */
 interface Replica {
   readonly id: string
   readonly name: string
   readonly tunnels: readonly TunnelDocument[]
-  /** Undefined if it does not tell. */
+  /** The replica's allowlist. Undefined if the agent doesn't report it. */
   readonly allow: ReadonlySet<string> | undefined
 }
 
@@ -37,7 +37,7 @@ function replicasOf(all: readonly TunnelDocument[]): Replica[] {
   return replicas.toSorted((a, b) => compareNaturally(`${a.name} ${a.id}`, `${b.name} ${b.id}`))
 }
 
-/** The agents of a network, and what they permit. */
+/** A card that lists the agents serving a network. */
 export function Replicas({ tunnels }: { tunnels: readonly TunnelDocument[] }): JSX.Element {
   const replicas = replicasOf(tunnels)
   return (
@@ -67,7 +67,7 @@ function ReplicaRow({ replica: { name, tunnels } }: { replica: Replica }): JSX.E
           <a class="name" href={hrefOf(['agents'], { q: agent?.name })}>
             {name}
           </a>
-          {isSilent && ' does not respond'}
+          {isSilent && ' is not responding'}
         </State>
         <span class="detail">{about.filter(Boolean).join(' · ')}</span>
       </span>
@@ -79,7 +79,10 @@ function ReplicaRow({ replica: { name, tunnels } }: { replica: Replica }): JSX.E
   )
 }
 
-/** Each replica has a list of its own, so an entry that only some have says which. */
+/**
+ * A card that merges the replicas' allowlists. An entry that only some replicas have is tagged with
+ * their names.
+ */
 export function AllowList({ tunnels }: { tunnels: readonly TunnelDocument[] }): JSX.Element {
   const replicas = replicasOf(tunnels)
   const telling = replicas.filter(({ allow }) => allow !== undefined)
@@ -88,11 +91,11 @@ export function AllowList({ tunnels }: { tunnels: readonly TunnelDocument[] }): 
   return (
     <section class="card">
       <header>
-        <h2>Allow-list</h2>
+        <h2>Allowlist</h2>
         <span class="label">Only the agents can change it</span>
       </header>
       {entries.length > 0 && (
-        <ul class="rows scrolling" tabIndex={0} aria-label="Allow-list">
+        <ul class="rows scrolling" tabIndex={0} aria-label="Allowlist">
           {entries.toSorted(compareNaturally).map((entry) => {
             const having = telling.filter(({ allow }) => allow?.has(entry)).map(({ name }) => name)
             return (
@@ -106,23 +109,23 @@ export function AllowList({ tunnels }: { tunnels: readonly TunnelDocument[] }): 
           })}
         </ul>
       )}
-      {replicas.length === 0 && <p class="label">It is known only while an agent is connected.</p>}
+      {replicas.length === 0 && <p class="label">Available only while an agent is connected.</p>}
       {silent.length > 0 && (
         <p class="label">
-          Not known of {namesText(silent)}. An agent can withhold its list, and older releases do
-          not tell it.
+          Not reported by {namesText(silent)}. Agents can withhold their allowlist, and older
+          versions do not report it.
         </p>
       )}
     </section>
   )
 }
 
-/** Where a network service leads. */
+/** A card that describes the target of a network service. */
 export function ServiceTarget({ service }: { readonly service: ServiceDocument }): JSX.Element {
   const { target, protocol, host, server_name: serverName, since } = service
   const hosts = new Map([
-    ['preserve', 'that of the client'],
-    ['rewrite', serverName ?? 'that of the target'],
+    ['preserve', 'preserved from the client'],
+    ['rewrite', serverName ?? 'rewritten to the target'],
   ])
   return (
     <section class="card">
@@ -144,6 +147,6 @@ export function ServiceTarget({ service }: { readonly service: ServiceDocument }
 
 function Trust({ service }: { readonly service: ServiceDocument }): JSX.Element {
   if (service.insecure_skip_verify === true) return <State tone="warning">any certificate</State>
-  const whose = service.root_cas === undefined ? 'the agent’s' : 'its own'
-  return <>{whose} authorities</>
+  const whose = service.root_cas === undefined ? 'the agent’s' : 'custom'
+  return <>{whose} CAs</>
 }

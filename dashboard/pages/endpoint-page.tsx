@@ -27,7 +27,7 @@ import {
 } from './services-page.tsx'
 import { TunnelTable } from './tunnel-table.tsx'
 
-/** One endpoint: its tunnels, its traffic, and how to reach it. */
+/** The endpoint detail page: tunnels, traffic, and commands for connecting. */
 export function EndpointPage(): JSX.Element {
   const { path, query } = useApp().router.route.value
   const id = path[1] ?? ''
@@ -57,7 +57,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const block = useBlock(endpoint)
   const isUnknown = failure?.status === 404
   const found = isUnknown ? undefined : value
-  // The cluster knows a network by its agents, and without them by the services that lead to it.
+  // An endpoint is a network if its agents say so or, while it is offline, if network services
+  // route through it.
   const isNetwork =
     found?.network !== undefined ||
     (found?.state !== 'online' && services?.services[0] !== undefined)
@@ -89,7 +90,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
       {traffic !== undefined && isShown && <TrafficCharts traffic={traffic} />}
       {found !== undefined && (
         <section>
-          <h2>{service ? 'Tunnels of its network' : 'Tunnels'}</h2>
+          <h2>{service ? 'Network tunnels' : 'Tunnels'}</h2>
           <MissingNodes nodes={found.missing_nodes} />
           <TunnelTable tunnels={found.connected} changed={refresh} />
         </section>
@@ -114,10 +115,10 @@ function Failures({ endpoint, traffic }: ViewProps & { traffic: TrafficDocument 
   const { id, tenantId } = endpoint
   return (
     <section>
-      <h2>Why requests failed in 15 min</h2>
+      <h2>Failure causes, last 15 min</h2>
       {traffic !== undefined && <FailureCauses of={traffic} />}
       <p>
-        <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>Watch its requests</a>
+        <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>View live requests</a>
       </p>
     </section>
   )
@@ -130,7 +131,7 @@ function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }
       {service.cause !== undefined && (
         <p class="notice">
           <strong>
-            {service.state === 'online' ? 'One replica fails' : 'Its target is out of reach'}:
+            {service.state === 'online' ? 'One replica is failing' : 'The target is unreachable'}:
           </strong>{' '}
           {service.cause}
         </p>
@@ -145,7 +146,7 @@ function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }
   )
 }
 
-/** The command for clients: with a local port for TCP, and without one for HTTP. */
+/** Shows the client command: `piko forward` if a local `port` is given (TCP), otherwise curl. */
 function WayIn({ endpoint, port }: ViewProps & { port: number | undefined }): JSX.Element {
   return port === undefined ? (
     <>
@@ -156,7 +157,7 @@ function WayIn({ endpoint, port }: ViewProps & { port: number | undefined }): JS
     <>
       <h2>Connect to it</h2>
       <ClientCommand of={(commands) => commands.forward(endpoint, port)} />
-      <p class="label">Your programs then reach it at localhost:{port}.</p>
+      <p class="label">Clients can then connect to localhost:{port}.</p>
     </>
   )
 }
@@ -166,7 +167,7 @@ interface NetworkProps extends ViewProps {
   readonly services: ServicesDocument | undefined
 }
 
-/** An entry of an allow-list that is one host and one port. */
+/** Matches an allowlist entry with a single host and a single port. */
 const ONE_TARGET = /^[\w[][\w.:\]-]*:\d+$/
 
 function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
@@ -180,12 +181,12 @@ function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
         <Replicas tunnels={tunnels} />
         <AllowList tunnels={tunnels} />
         <section class="card">
-          <h2>Reach its targets</h2>
-          <p class="label">All of them, through a SOCKS proxy at localhost:1080:</p>
+          <h2>Connect to its targets</h2>
+          <p class="label">All targets, through a SOCKS proxy at localhost:1080:</p>
           <ClientCommand of={(commands) => commands.socks(endpoint)} />
           {target !== undefined && (
             <>
-              <p class="label">One of them, at localhost:{localPortOf(target)}:</p>
+              <p class="label">A single target, at localhost:{localPortOf(target)}:</p>
               <ClientCommand of={(all) => all.forward(endpoint, localPortOf(target), target)} />
             </>
           )}
@@ -195,7 +196,7 @@ function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
         <h2>Services</h2>
         {services?.services.length === 0 && (
           <p class="label">
-            None. <code>piko admin service create</code> gives one target its own endpoint.
+            None. <code>piko admin service create</code> exposes a single target as an endpoint.
           </p>
         )}
         {services?.services[0] !== undefined && <ServiceTable of={services} />}
@@ -218,7 +219,7 @@ function Presence({ endpoint, traffic }: PresenceProps): JSX.Element {
       {state === 'online' ? (
         <State tone={isFailing ? 'warning' : 'good'}>
           Online for <Age of={online} />
-          {isFailing && ', but requests fail'}
+          {isFailing && ', but requests are failing'}
         </State>
       ) : (
         <State tone="bad">
@@ -231,8 +232,8 @@ function Presence({ endpoint, traffic }: PresenceProps): JSX.Element {
 
 function Unknown({ endpoint }: ViewProps): JSX.Element {
   return (
-    <Empty title="No agent has registered this endpoint lately.">
-      <p>Requests for it get 502. This command connects a service at port 3000:</p>
+    <Empty title="No agent has registered this endpoint recently.">
+      <p>Requests to it get a 502. To expose a service on port 3000, run:</p>
       <ClientCommand of={(commands) => commands.agent(endpoint, 3000)} />
     </Empty>
   )

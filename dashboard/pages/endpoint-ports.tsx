@@ -13,12 +13,12 @@ const COLUMNS: readonly Column<PortDocument>[] = [
   {
     title: 'Open to',
     cell: (port) =>
-      port.public ? 'Everybody' : port.networks.join(', ') || 'Clients that need no token',
+      port.public ? 'Everyone' : port.networks.join(', ') || 'Clients that need no token',
   },
   {
-    title: 'Ends',
+    title: 'Expires',
     cell: ({ until, source }) =>
-      until ? <Until time={until} /> : source === 'file' ? 'Never: it is in the file' : 'Never',
+      until ? <Until time={until} /> : source === 'file' ? 'Never (set in the config file)' : 'Never',
   },
   {
     title: 'State',
@@ -26,7 +26,7 @@ const COLUMNS: readonly Column<PortDocument>[] = [
   },
 ]
 
-/** The TCP ports that lead to an endpoint; nothing without any. */
+/** Lists the TCP ports that forward to an endpoint. Renders nothing if there are none. */
 export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): JSX.Element | null {
   const { api } = useApp()
   const query = new URLSearchParams({
@@ -41,7 +41,7 @@ export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): J
       refresh()
       return 'Closed.'
     }
-    return source === 'api' && <Action label="Close" question="Its connections end." run={run} />
+    return source === 'api' && <Action label="Close" question="Open connections will be closed." run={run} />
   }
   return (
     <section>

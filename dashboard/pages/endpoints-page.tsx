@@ -19,9 +19,9 @@ import { hrefOf } from '../router.ts'
 import { failedOf, failingEndpoints } from './health.ts'
 
 const STATES = { online: 'Online', gone: 'Gone', all: 'Online and gone' } as const
-const ORDERS = { name: 'By name', tunnels: 'Most tunnels', recent: 'Last change' } as const
+const ORDERS = { name: 'By name', tunnels: 'Most tunnels', recent: 'Recently changed' } as const
 
-/** The endpoints that the cluster knows; the server searches and sorts them. */
+/** Lists all known endpoints. Searching and sorting happen on the server. */
 export function EndpointsPage(): JSX.Element {
   const { router } = useApp()
   const { query } = router.route.value
@@ -95,7 +95,7 @@ function Result({ found, traffic, isSearch }: ResultProps): JSX.Element {
       <MissingNodes nodes={traffic?.missing_nodes ?? []} />
       <DataTable caption="Endpoints" columns={columns} rows={rows} keyOf={keyOf} />
       <p class="label">
-        Requests and failures are those of the last minute, for the busiest endpoints (
+        Requests and failures cover the last minute and are tracked for the busiest endpoints (
         <code>proxy.endpoint_metrics</code>).
       </p>
       <MoreRows count={endpoints.length} total={total} />
@@ -106,22 +106,22 @@ function Result({ found, traffic, isSearch }: ResultProps): JSX.Element {
 function NoEndpoints({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
   if (isSearch) {
     return (
-      <Empty title="No endpoint matches.">
+      <Empty title="No matching endpoints.">
         <p>Endpoints without an agent are listed under “Gone” for a day.</p>
       </Empty>
     )
   }
   return (
-    <Empty title="No endpoint is in this state.">
+    <Empty title="No endpoints in this state.">
       <p>
-        An agent registers endpoints: <code>piko agent http my-endpoint 3000</code>
+        Run an agent to register an endpoint: <code>piko agent http my-endpoint 3000</code>
       </p>
     </Empty>
   )
 }
 
 interface Row extends EndpointDocument {
-  /** Undefined for an endpoint without metrics of its own. */
+  /** Traffic in the last minute. Undefined if the endpoint has no per-endpoint metrics. */
   readonly minute: EndpointTrafficDocument['endpoints'][number] | undefined
 }
 
@@ -173,7 +173,8 @@ function Presence({ row }: { readonly row: Row }): JSX.Element {
       </State>
     )
   }
-  // Only its agent knows whether the target is up, and this list asks no agent.
+  // Only the agent knows whether a network service's target is up, and this list doesn't query
+  // agents.
   if (row.via !== undefined && !isFailing(minute)) {
     return (
       <span class="through">
@@ -184,7 +185,7 @@ function Presence({ row }: { readonly row: Row }): JSX.Element {
   return (
     <State tone={isFailing(minute) ? 'warning' : 'good'}>
       Online for <Age of={online} />
-      {isFailing(minute) && ', but requests fail'}
+      {isFailing(minute) && ', but requests are failing'}
     </State>
   )
 }

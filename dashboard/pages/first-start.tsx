@@ -7,7 +7,9 @@ import { ClientCommands } from './client-commands.ts'
 
 const ENDPOINT = { id: 'my-endpoint' }
 
-/** What the operator of a new cluster does next: the commands lead to the first request. */
+/**
+ * The getting-started guide for a cluster with no endpoints, with the commands for a first request.
+ */
 export function FirstStart({ children }: { readonly children: ComponentChildren }): JSX.Element {
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   return (
@@ -15,13 +17,13 @@ export function FirstStart({ children }: { readonly children: ComponentChildren 
       {children}
       <h1>Connect your first service</h1>
       <p>
-        No agent is connected yet. An agent runs beside a service and connects it to Piko. Its
-        network needs no open port.
+        No agent is connected yet. An agent runs next to your service and connects it to Piko, so
+        you don’t need to open any inbound ports.
       </p>
       <Failure failure={failure} />
       {addresses !== undefined && <Steps addresses={addresses} />}
       <p class="state idle" role="status">
-        Waiting for the first agent. This page goes on by itself.
+        Waiting for the first agent. This page updates automatically.
       </p>
     </div>
   )
@@ -33,7 +35,7 @@ function Steps({ addresses }: { readonly addresses: AddressesDocument }): JSX.El
   return (
     <ol>
       <li>
-        <p>Start a service, or take one that runs. This one serves the files of a folder:</p>
+        <p>Start a service, or use an existing one. This one serves the current directory:</p>
         <Command text="python3 -m http.server 3000" />
       </li>
       <li>
@@ -53,7 +55,7 @@ function Steps({ addresses }: { readonly addresses: AddressesDocument }): JSX.El
 function Token({ port }: { readonly port: string }): JSX.Element {
   return (
     <p class="label">
-      <code>$TOKEN</code> is a token that <code>{port}.auth</code> of the nodes accepts.
+      <code>$TOKEN</code> must be valid for the nodes’ <code>{port}.auth</code> settings.
     </p>
   )
 }

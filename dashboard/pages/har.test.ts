@@ -19,7 +19,7 @@ const REQUEST: RequestDocument = {
   response_headers: { 'Content-Type': ['text/plain'] },
 }
 
-test('harOf: an entry begins when the request did, and has each value of its header', () => {
+test("harOf: an entry has the request's start time and every value of a repeated header", () => {
   expect(JSON.parse(harOf([REQUEST], '1.0.0'))).toMatchObject({
     log: {
       version: '1.2',
@@ -42,7 +42,7 @@ test('harOf: an entry begins when the request did, and has each value of its hea
   })
 })
 
-test('harOf: bodies that were recorded are in it, as text or base64', () => {
+test('harOf: includes recorded bodies as text or base64', () => {
   const request = {
     ...REQUEST,
     request_body: { base64: 'AAEC', truncated: true },

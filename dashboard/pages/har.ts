@@ -6,7 +6,7 @@ import type { RequestDocument } from '../../src/server/features/inspector/reques
 
 type Fields = RequestDocument['request_headers']
 
-/** Requests in the format that browsers and other tools read (HTTP Archive 1.2). */
+/** Serializes requests as an HTTP Archive (HAR 1.2), which browsers and other tools can import. */
 export function harOf(requests: readonly CapturedRequestDocument[], version: string): string {
   const creator = { name: 'Piko', version }
   return JSON.stringify({ log: { version: '1.2', creator, entries: requests.map(entryOf) } })
@@ -47,7 +47,7 @@ function entryOf(request: CapturedRequestDocument): object {
       bodySize: request.response_bytes,
     },
     cache: {},
-    // The node knows no more than the whole.
+    // The node records only the total duration.
     timings: { send: 0, wait: durationMs, receive: 0 },
     comment: [request.endpoint_id, request.node_id, request.reason].filter(Boolean).join(', '),
   }

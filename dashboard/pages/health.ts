@@ -8,46 +8,46 @@ import { countOf, countText, shareText, spanText } from '../parts/quantities.ts'
 import { sentence, type Tone } from '../parts/state.tsx'
 import { certificatesOf } from './limit-totals.ts'
 
-/** Something that an operator should look at, and where. */
+/** An issue that needs an operator's attention, with a link to the relevant page. */
 export interface Problem {
   readonly tone: Tone
   readonly text: string
-  /** What to do, or why it is so. */
+  /** The suggested fix or the cause. */
   readonly detail?: string
-  /** RFC 3339. */
+  /** When the problem started (RFC 3339). */
   readonly since?: string
-  /** The page that shows more, and its filters. */
+  /** The page with more detail. `query` holds its filters. */
   readonly page: string
   readonly query?: Readonly<Record<string, string>>
 }
 
 export interface Health {
-  /** The cluster in a sentence or two. */
+  /** A summary of the cluster's state in one or two sentences. */
   readonly summary: string
   readonly problems: readonly Problem[]
 }
 
 export interface HealthFacts {
   readonly cluster: ClusterDocument
-  /** Undefined until it is known; so are the limits and the problems. */
+  /** Undefined until loaded, as are `limits` and `reported`. */
   readonly traffic: TrafficDocument | undefined
   readonly limits: LimitsDocument | undefined
   readonly reported: ProblemsDocument | undefined
   readonly nowMs: number
 }
 
-/** From this share of failed requests on, failures are a problem. */
+/** The error rate at which failed requests are reported as a problem. */
 const FAILED_SHARE = 0.01
 
-/** Failures are a problem of now while they are in the last minute: six points of ten seconds. */
+/** The number of 10-second data points that count as recent: the last minute. */
 const RECENT_POINTS = 6
 
 export const EXPIRES_SOON_MS = 14 * 86_400_000
 
-/** Clients that leave early are no failure of the cluster. */
+/** Error causes that are the client's fault and don't count as cluster failures. */
 const NO_FAILURES: ReadonlySet<string> = new Set(['client_closed', 'client_timeout'])
 
-/** Whether the cluster works, in words. */
+/** Builds the health summary and the list of problems for the overview page. */
 export function healthOf(facts: HealthFacts): Health {
   const { cluster, traffic, limits, reported, nowMs } = facts
   const requests = traffic?.points.reduce((sum, point) => sum + point.requests, 0) ?? 0
@@ -73,18 +73,21 @@ export function failedOf(errors: Readonly<Record<string, number>>): number {
     .reduce((sum, [, count]) => sum + count, 0)
 }
 
-/** An endpoint whose requests fail. */
+/** An endpoint with a high error rate. */
 export interface FailingEndpoint {
   readonly id: string
   readonly tenantId: string
-  /** The most frequent one. */
+  /** The most frequent failure cause. */
   readonly cause: string
-  /** Of the last minute. */
+  /** The number of failed requests in the last minute. */
   readonly failed: number
   readonly requests: number
 }
 
-/** The endpoints where at least FAILED_SHARE failed in the last minute, most failures first. */
+/**
+ * Returns the endpoints whose error rate in the last minute reached ERROR_RATE_THRESHOLD, most
+ * failures first.
+ */
 export function failingEndpoints({
   failing,
 }: Pick<TrafficDocument, 'failing'>): readonly FailingEndpoint[] {
@@ -100,7 +103,7 @@ export function failingEndpoints({
 }
 
 function trafficSentence(failed: number, requests: number): string {
-  if (requests === 0) return 'No request came in the last 15 minutes.'
+  if (requests === 0) return 'No requests in the last 15 minutes.'
   if (failed === 0) return `None of ${countOf(requests, 'request')} failed in the last 15 minutes.`
   return `${countText(failed)} of ${countOf(requests, 'request')} failed in the last 15 minutes.`
 }
@@ -108,18 +111,21 @@ function trafficSentence(failed: number, requests: number): string {
 function nodeProblems({ nodes, agreeing_nodes: agreeing }: ClusterDocument): Problem[] {
   const problems: Problem[] = []
   if (nodes.unreachable > 0) {
-    const verb = nodes.unreachable === 1 ? 'does' : 'do'
-    const text = `${countOf(nodes.unreachable, 'node')} ${verb} not respond.`
+    const verb = nodes.unreachable === 1 ? 'is' : 'are'
+    const text = `${countOf(nodes.unreachable, 'node')} ${verb} not responding.`
     problems.push({ tone: 'bad', text, page: 'nodes' })
   }
   if (agreeing < nodes.active) {
-    const text = `Only ${agreeing} of ${nodes.active} nodes see the same cluster.`
+    const text = `Only ${agreeing} of ${nodes.active} nodes agree on the cluster membership.`
     problems.push({ tone: 'warning', text, page: 'nodes' })
   }
   return problems
 }
 
-/** What the nodes report. One that several have is one problem, since the first had it. */
+/**
+ * Converts the problems that nodes report. A problem reported by several nodes is listed once, with
+ * the earliest start time.
+ */
 function reportedProblems({ problems }: ProblemsDocument): Problem[] {
   return problems.flatMap((problem): Problem[] => {
     const { code, text, remedy } = problem
@@ -138,13 +144,16 @@ function reportedProblems({ problems }: ProblemsDocument): Problem[] {
   })
 }
 
-/** Unreachable nodes are always missing, and `nodeProblems` tells of them. */
+/**
+ * Warns about nodes that didn't report their problems. Unreachable nodes never do, and
+ * `findNodeProblems` already covers them.
+ */
 function unknownProblems(
   { missing_nodes: missing }: ProblemsDocument,
   { nodes }: ClusterDocument,
 ): Problem[] {
   if (missing.length <= nodes.unreachable) return []
-  const text = `The problems of ${missing.map(({ id }) => id).join(', ')} are not known.`
+  const text = `Could not load problems from ${missing.map(({ id }) => id).join(', ')}.`
   const detail = [...new Set(missing.map(({ error }) => sentence(error)))].join(' ')
   return [{ tone: 'warning', text, detail, page: 'nodes' }]
 }
@@ -152,16 +161,16 @@ function unknownProblems(
 function failureProblems(traffic: TrafficDocument): Problem[] {
   const share = recentFailures(traffic)
   if (share === 0) return []
-  const text = `${shareText(share)} of the requests of the last minute failed or got a 5xx.`
+  const text = `${shareText(share)} of requests in the last minute failed or returned a 5xx.`
   return [{ tone: 'warning', text, page: 'requests', query: { status: '5xx' } }]
 }
 
-/** The share of requests that failed in the last minute; 0 if it is no reason to worry. */
+/** Returns the error rate over the last minute, or 0 if it is below the threshold. */
 export function recentFailures(traffic: TrafficDocument): number {
   const recent = traffic.points.slice(-RECENT_POINTS)
   const requests = recent.reduce((sum, point) => sum + point.requests, 0)
   const errors = recent.reduce((sum, point) => sum + point.errors, 0)
-  // Among the errors of the last minute may be clients that left.
+  // The per-point error counts include client-side errors, so cap them at the total without those.
   const failed =
     Math.min(errors, failedOf(traffic.errors)) +
     recent.reduce((sum, point) => sum + serviceErrorsOf(point), 0)
@@ -169,13 +178,16 @@ export function recentFailures(traffic: TrafficDocument): number {
   return share < FAILED_SHARE ? 0 : share
 }
 
-/** For nodes before 0.4.0, which list no problems. A certificate that several have is one. */
+/**
+ * Checks certificate expiry for nodes older than 0.4.0, which don't report problems. A certificate
+ * shared by several nodes is listed once.
+ */
 function certificateProblems(limits: LimitsDocument, nowMs: number): Problem[] {
   const older = certificatesOf(limits).filter(({ renew_by: renewBy }) => renewBy === undefined)
   return older.flatMap(({ port, expires_at: expiresAt, nodes }): Problem[] => {
     const expiresMs = Date.parse(expiresAt)
     if (expiresMs - nowMs > EXPIRES_SOON_MS) return []
-    const whose = `The certificate of the ${port} port of ${nodes.join(', ')}`
+    const whose = `The ${port} port certificate on ${nodes.join(', ')}`
     const day = new Date(expiresMs).toLocaleDateString()
     return expiresMs <= nowMs
       ? [{ tone: 'bad', text: `${whose} expired on ${day}.`, page: 'security' }]

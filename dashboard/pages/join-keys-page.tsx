@@ -14,7 +14,7 @@ import { AddAgent } from './add-agent.tsx'
 
 type JoinKey = JoinKeysDocument['join_keys'][number]
 
-/** The keys with which agents enroll, the newest first. The cluster does not have their secrets. */
+/** Lists the join keys that agents enroll with, newest first. Their secrets are not stored. */
 export function JoinKeysPage(): JSX.Element {
   const { router } = useApp()
   const q = router.route.value.query.get('q') ?? ''
@@ -34,7 +34,7 @@ export function JoinKeysPage(): JSX.Element {
           / Join keys
         </h1>
         <SearchField
-          label="Search by names, label or id"
+          label="Search by name, label or id"
           value={q}
           search={(text) => router.setQuery({ q: text, rows: undefined })}
         />
@@ -44,7 +44,7 @@ export function JoinKeysPage(): JSX.Element {
       </header>
       <Failure failure={failure} />
       {keys?.length === 0 && (
-        <Empty title={q === '' ? 'There is no join key.' : 'No join key matches.'}>
+        <Empty title={q === '' ? 'No join keys.' : 'No matching join keys.'}>
           <p>A key is listed until it is deleted, or for a week after it has expired.</p>
         </Empty>
       )}
@@ -67,7 +67,7 @@ function KeyTable({ keys, changed }: { keys: readonly JoinKey[]; changed: () => 
       <span class="actions">
         <Action
           label="Delete"
-          question="No machine can enroll with this key any more. Its agents stay."
+          question="Machines will no longer be able to enroll with this key. Enrolled agents are not affected."
           run={async () => remove(key)}
         />
       </span>
@@ -98,7 +98,7 @@ const TENANT: Column<JoinKey> = { title: 'Tenant', cell: (key) => key.tenant_id 
 const REIMAGED = {
   never: '',
   approve: 're-imaged: after approval',
-  allow: 're-imaged: at once',
+  allow: 're-imaged: immediately',
 } as const satisfies Record<JoinKey['reenroll'], string>
 
 const COLUMNS: readonly Column<JoinKey>[] = [
@@ -106,7 +106,7 @@ const COLUMNS: readonly Column<JoinKey>[] = [
   { title: 'Used', cell: ({ used, uses }) => `${countText(used)} of ${countText(uses)}` },
   {
     title: 'Endpoints',
-    // oxlint-disable-next-line typescript/no-useless-default-assignment -- 0.3.0 sends none
+    // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
     cell: ({ listen, shared = [] }) => (
       <>
         {listen.join(', ')}
@@ -115,10 +115,10 @@ const COLUMNS: readonly Column<JoinKey>[] = [
     ),
   },
   {
-    title: 'Admits',
+    title: 'Enrolls',
     cell: ({ approve, reenroll }) => (
       <>
-        {approve ? 'After approval' : 'At once'}
+        {approve ? 'After approval' : 'Immediately'}
         <span class="detail">{REIMAGED[reenroll]}</span>
       </>
     ),
@@ -129,7 +129,7 @@ const COLUMNS: readonly Column<JoinKey>[] = [
       <>
         <code>{id}</code>
         <span class="detail">
-          made <Age of={made} /> ago
+          created <Age of={made} /> ago
         </span>
       </>
     ),

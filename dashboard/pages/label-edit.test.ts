@@ -6,7 +6,7 @@ const AGENTS = [
   { fleet: 'pumps', site: 'south', constructor: 'a, b=c' },
 ]
 
-test('labelEdit: only what was changed reaches the agents', () => {
+test('labelEdit: applies only the changed labels to each agent', () => {
   const before = labelRowsOf(AGENTS)
   expect(before.map(({ value }) => value)).toEqual([undefined, 'pumps', undefined, undefined])
   expect(labelEdit(before, [...before, { name: '', value: '' }])).toBeUndefined()
@@ -23,6 +23,6 @@ test.each([
   [{ name: 'Site', value: 'b' }, 'the name “Site” must'],
   [{ name: '', value: 'b' }, 'the name “” must'],
   [{ name: 'note', value: 'b'.repeat(65) }, 'longer than 64'],
-])('labelEdit: %j is refused', (row, message) => {
+])('labelEdit: rejects the row %j', (row, message) => {
   expect(() => labelEdit([], [{ name: 'site', value: 'a'.repeat(64) }, row])).toThrow(message)
 })

@@ -5,11 +5,11 @@ type Labels = Readonly<Record<string, string>>
 
 export interface LabelRow {
   readonly name: string
-  /** Undefined while the agents differ in this label, and the operator has not typed a value. */
+  /** Undefined if the selected agents have different values and the operator hasn't entered one. */
   readonly value: string | undefined
 }
 
-/** One row for each label that any of the agents has. */
+/** Builds one row for each label name that any of the agents has. */
 export function labelRowsOf(all: readonly Labels[]): LabelRow[] {
   const maps = all.map((labels) => new Map(Object.entries(labels)))
   const names = new Set(maps.flatMap((labels) => [...labels.keys()]))
@@ -20,8 +20,8 @@ export function labelRowsOf(all: readonly Labels[]): LabelRow[] {
 }
 
 /**
- * What an operator did to the rows, as a function that does the same to the labels of any agent.
- * Undefined if nothing has changed. Throws for a row that is no label.
+ * Diffs the rows, and returns a function that applies the same changes to any agent's labels.
+ * Returns undefined if nothing changed. Throws if a row is not a valid label.
  */
 export function labelEdit(
   before: readonly LabelRow[],
@@ -49,7 +49,8 @@ export function labelEdit(
 
 function mistakeIn(name: string, value: string): string | undefined {
   if (!LABEL_KEY.test(name)) {
-    return `the name “${name}” must begin with a-z, and have at most 32 of a-z, 0-9, _, . and -`
+    return `the name “${name}” must start with a-z and contain at most 32 characters from a-z, ` +
+      '0-9, _, . and -'
   }
   if (value.length <= LABEL_CHARACTERS_MAX) return undefined
   return `the value of ${name} is longer than ${LABEL_CHARACTERS_MAX} characters`

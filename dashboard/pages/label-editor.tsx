@@ -13,19 +13,22 @@ import { type AgentChange, agentKeyOf, agentPath } from './agent-batch.ts'
 import { type LabelRow, labelEdit, labelRowsOf } from './label-edit.ts'
 
 interface EditorProps {
-  /** The text of the button. */
+  /** The button text. */
   readonly label: string
   readonly agents: readonly ListedAgentDocument[]
-  /** Applies the change to the agents. If it rejects, the dialog stays and shows the reason. */
+  /** Applies the change to the agents. If it rejects, the dialog stays open and shows the error. */
   readonly save: (apply: AgentChange['apply']) => Promise<unknown> | undefined
 }
 
-/** A re-imaged or forgotten agent has no enrollment of its own until it is approved. */
+/**
+ * Whether an agent's labels can be edited. A re-imaged or forgotten agent has no enrollment record
+ * until it is approved.
+ */
 export function takesLabels({ state, enrollment }: ListedAgentDocument): boolean {
   return enrollment !== undefined && state !== 'removed' && (enrollment.cause ?? 'new') === 'new'
 }
 
-/** Edits the labels that the cluster gives to one agent, or to many. */
+/** A button and dialog for editing the server-side labels of one or more agents. */
 export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element | null {
   const isOpen = useSignal(false)
   if (!useMayWrite()) return null
@@ -61,8 +64,8 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
   return (
     <DialogForm verb="Save" send={send} cancel={close}>
       <p>
-        {agents.length > 1 && 'What you change applies to all of them; the rest stays as it is. '}
-        These labels override those that an agent announces itself.
+        {agents.length > 1 && 'Changes apply to all selected agents; other labels are left unchanged. '}
+        These labels override the labels that an agent reports.
       </p>
       <div class="label-rows">
         {rows.value.map((row, at) => (
@@ -78,7 +81,10 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
   )
 }
 
-/** `change` without a row removes the label. The last row is empty, for a new label. */
+/**
+ * One label in the form. Calling `onChange` without a row removes it. The last row is blank, for
+ * adding a label.
+ */
 function Row(props: { row: LabelRow; isLast: boolean; change: (row?: LabelRow) => void }) {
   const { row, isLast, change } = props
   const plain = { spellcheck: false, autocapitalize: 'off' } as const
@@ -109,13 +115,16 @@ function Row(props: { row: LabelRow; isLast: boolean; change: (row?: LabelRow) =
   )
 }
 
-/** The API replaces all labels, so they are read anew: another operator may have changed some. */
+/**
+ * Applies an edit to one agent. The API replaces all labels at once, so they are refetched first in
+ * case another operator changed them.
+ */
 async function relabel(
   api: ApiClient,
   agent: ListedAgentDocument,
   edit: NonNullable<ReturnType<typeof labelEdit>>,
 ): Promise<Written> {
   const { enrollment } = await api.call<AgentDetailDocument>('GET', agentPath(agent))
-  if (enrollment?.labels === undefined) throw new Error('the node does not know its labels')
+  if (enrollment?.labels === undefined) throw new Error('the node did not report the agent’s labels')
   return api.call('PATCH', agentPath(agent), { labels: edit(enrollment.labels) })
 }

@@ -21,7 +21,7 @@ const limitsOf = (...nodes: readonly Partial<NodeLimitsDocument>[]): LimitsDocum
   missing_nodes: [],
 })
 
-test('certificatesOf: one on several nodes is listed once, the next to expire first', () => {
+test('certificatesOf: lists a certificate shared by several nodes once, soonest expiry first', () => {
   const late = { port: 'proxy', expires_at: '2027-01-01T00:00:00Z' } as const
   const soon = { port: 'admin', expires_at: '2026-01-01T00:00:00Z' } as const
   expect(
@@ -32,7 +32,7 @@ test('certificatesOf: one on several nodes is listed once, the next to expire fi
   ])
 })
 
-test('refusals and exceeded limits are added up over all nodes, without zeros', () => {
+test('refusals and exceeded limits are summed over all nodes, omitting zero counts', () => {
   const refusal = { port: 'proxy', reason: 'expired', total: 2 } as const
   const limits = limitsOf(
     { refusals: [refusal], exceeded: [{ limit: 'max_conns', total: 0 }] },

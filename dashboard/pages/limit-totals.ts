@@ -8,23 +8,23 @@ type Certificate = NodeLimitsDocument['certificates'][number]
 type Port = NonNullable<NodeLimitsDocument['ports']>[number]
 type Ban = NodeLimitsDocument['bans'][number]
 
-/** Something that several nodes report, once. */
+/** An item together with the ids of the nodes that report it. */
 export type OnNodes<Fact> = Fact & { readonly nodes: readonly string[] }
 
-/** A count over all nodes. */
+/** A count summed over all nodes. */
 export interface Total {
   readonly name: string
   readonly total: number
 }
 
-/** The certificates of the ports; that which expires first comes first. */
+/** Lists the ports' certificates, soonest expiry first. */
 export function certificatesOf(limits: LimitsDocument): OnNodes<Certificate>[] {
   return onNodes(limits, ({ certificates }) => certificates).toSorted((a, b) =>
     a.expires_at.localeCompare(b.expires_at),
   )
 }
 
-/** Who may use the ports; those that take anyone come first. */
+/** Lists each port's access policy, unauthenticated ports first. */
 export function portsOf(limits: LimitsDocument): OnNodes<Port>[] {
   return onNodes(limits, ({ ports = [] }) => ports).toSorted(
     (a, b) => Number(b.open) - Number(a.open),
@@ -41,7 +41,7 @@ export function keySetsOf(
   return onNodes(limits, ({ key_sets: sets }) => sets)
 }
 
-/** What all nodes refused since they started, most frequent first. */
+/** Sums the auth rejections on all nodes since they started, most frequent first. */
 export function refusalsOf({ nodes }: LimitsDocument): Total[] {
   return totalsOf(
     nodes.flatMap(({ refusals }) =>

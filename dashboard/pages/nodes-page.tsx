@@ -17,7 +17,7 @@ import { Age } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
 import { disagreements } from './disagreements.ts'
 
-/** Each node with what it reports, and what can be done with it. */
+/** Shows a card for each node with its statistics and admin actions. */
 export function NodesPage(): JSX.Element {
   const { value, failure, refresh } = useDocument<{ nodes: readonly NodeDocument[] }>(
     '/nodes',
@@ -43,8 +43,8 @@ export function NodesPage(): JSX.Element {
       </div>
       {left.length > 0 && (
         <p class="label">
-          Stopped in order: {left.map(({ id }) => id).join(', ')}. Nodes are forgotten after a
-          while.
+          Shut down gracefully: {left.map(({ id }) => id).join(', ')}. They are removed from this
+          list after a while.
         </p>
       )}
     </>
@@ -54,7 +54,7 @@ export function NodesPage(): JSX.Element {
 interface CardProps {
   readonly node: NodeDocument
   readonly isOnly: boolean
-  /** Something was done with the node. */
+  /** Called after an admin action on the node. */
   readonly changed: () => void
 }
 
@@ -67,7 +67,7 @@ function NodeCard({ node, isOnly, changed }: CardProps): JSX.Element {
         <h2>{id}</h2>
         <State tone={tone}>{word}</State>
       </header>
-      {error !== undefined && <p class="notice">It did not report: {error}.</p>}
+      {error !== undefined && <p class="notice">No report from this node: {error}.</p>}
       {status === 'active' ? (
         <Facts
           facts={[
@@ -82,7 +82,7 @@ function NodeCard({ node, isOnly, changed }: CardProps): JSX.Element {
         />
       ) : (
         <>
-          <p>Its agents connect to other nodes.</p>
+          <p>Its agents reconnect to other nodes.</p>
           <Facts facts={[['Proxy port', node.proxy_addr]]} />
         </>
       )}
@@ -104,9 +104,9 @@ function reportFacts(report: NodeReport): readonly (readonly [string, JSX.Elemen
     count === undefined ? '–' : countText(count)
   return [
     ['Requests in flight', countText(report.requests_in_flight)],
-    ['Relayed to others', known(report.relayed_out)],
-    ['Relayed by others', known(report.relayed_in)],
-    ['Event loop busy', shareText(report.event_loop_busy)],
+    ['Relayed to peers', known(report.relayed_out)],
+    ['Relayed from peers', known(report.relayed_in)],
+    ['Event loop utilization', shareText(report.event_loop_busy)],
     [
       'Memory',
       <span
@@ -115,15 +115,15 @@ function reportFacts(report: NodeReport): readonly (readonly [string, JSX.Elemen
         {bytesText(report.memory_bytes)}
       </span>,
     ],
-    ['Running for', <Age of={report.started_at} />],
+    ['Uptime', <Age of={report.started_at} />],
     ['Version', <span title={`${commit ?? ''} Node.js ${nodeVersion}`.trim()}>{version}</span>],
   ]
 }
 
 function stateOf({ status, report, error }: NodeDocument): { tone: Tone; word: string } {
-  if (status === 'unreachable') return { tone: 'bad', word: 'Does not respond' }
+  if (status === 'unreachable') return { tone: 'bad', word: 'Unreachable' }
   if (report?.draining === true) return { tone: 'warning', word: 'Drained' }
-  if (error !== undefined) return { tone: 'warning', word: 'Active, without report' }
+  if (error !== undefined) return { tone: 'warning', word: 'Active, no report' }
   return { tone: 'good', word: 'Active' }
 }
 
@@ -145,24 +145,26 @@ function NodeActions({ id, isDraining, isOnly, done }: ActionsProps): JSX.Elemen
   const undo = async (): Promise<string> => {
     await api.call<DrainDocument>('DELETE', `${node}/drain`)
     done()
-    return 'It takes requests and tunnels again.'
+    return 'The node accepts requests and tunnels again.'
   }
   const rebalance = async (): Promise<string> => {
     const { moving } = await api.call<RebalanceDocument>('POST', `${node}/rebalance`)
     done()
-    return moving === 0 ? 'No tunnel above the average.' : `${countOf(moving, 'tunnel')} move.`
+    return moving === 0 ? 'The node has no more tunnels than average.' : `Moving ${countOf(moving, 'tunnel')}.`
   }
-  // Both directions have one key, so that the button keeps the focus.
+  // The drain and undrain buttons share a key, so that focus is kept when one replaces the other.
   if (isDraining) {
     return (
       <footer>
-        <Action key="drain" label="Take back" run={undo} />
+        <Action key="drain" label="Undrain" run={undo} />
       </footer>
     )
   }
   const question = isOnly
-    ? `No other node can take the tunnels of ${id}. Load balancers will avoid it.`
-    : `The tunnels of ${id} move to other nodes, and load balancers avoid it. No request fails.`
+    ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending it ` +
+      'traffic.'
+    : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending it ` +
+      'traffic. No requests will fail.'
   return (
     <footer>
       <Action key="drain" label="Drain" question={question} run={drain} />

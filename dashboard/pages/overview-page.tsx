@@ -16,7 +16,7 @@ import { hrefOf } from '../router.ts'
 import { FirstStart } from './first-start.tsx'
 import { failingEndpoints, healthOf, type Problem } from './health.ts'
 
-/** Whether the cluster works, in a sentence, and its last 15 minutes. */
+/** The overview page: a cluster health summary and the last 15 minutes of traffic. */
 export function OverviewPage(): JSX.Element {
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const { value: endpoints } = useDocument<EndpointsDocument>('/endpoints?state=all&limit=1', 5_000)
@@ -42,14 +42,14 @@ export function OverviewPage(): JSX.Element {
           <div class="columns">
             <FailingEndpoints traffic={traffic.value} />
             <section>
-              <h2>Why requests failed in 15 min</h2>
+              <h2>Failure causes, last 15 min</h2>
               <FailureCauses of={traffic.value} />
               <p>
-                <a href={hrefOf(['requests'], { status: '5xx' })}>Watch requests that fail</a>
+                <a href={hrefOf(['requests'], { status: '5xx' })}>View failing requests live</a>
               </p>
             </section>
             <section>
-              <h2>Last changes</h2>
+              <h2>Recent events</h2>
               <EventList />
             </section>
           </div>
@@ -59,11 +59,11 @@ export function OverviewPage(): JSX.Element {
   )
 }
 
-/** The headline. Nothing is called well before the nodes have told their problems. */
+/** The health headline. It reports a healthy cluster only once the nodes' problems have loaded. */
 function HealthNote(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument | undefined
-  /** There is no endpoint yet, and the note shows only what is wrong. */
+  /** True while there are no endpoints. Only problems are shown then. */
   readonly isFirstStart?: boolean
 }): JSX.Element | null {
   const { cluster, traffic, isFirstStart = false } = props
@@ -86,7 +86,7 @@ function HealthNote(props: {
 }
 
 function unreadProblems(reason: string): Problem {
-  const text = 'The problems of the nodes cannot be read.'
+  const text = 'Could not load the nodes’ problems.'
   return { tone: 'warning', text, detail: sentence(reason), page: 'nodes' }
 }
 
@@ -101,7 +101,7 @@ function ProblemLine({ problem }: { readonly problem: Problem }): JSX.Element {
         <p class="remedy">
           {since !== undefined && (
             <>
-              It began <Age of={since} /> ago.{' '}
+              Started <Age of={since} /> ago.{' '}
             </>
           )}
           {detail}
@@ -134,7 +134,7 @@ function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): J
   )
 }
 
-/** What only the whole cluster counts. */
+/** Key cluster-wide numbers. */
 function ClusterFigures(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument
@@ -149,14 +149,14 @@ function ClusterFigures(props: {
         { name: 'Tunnels', value: countText(tunnels) },
         { name: 'Requests in flight', value: countText(inFlight) },
         {
-          name: 'Retries in 15 min',
+          name: 'Retries, last 15 min',
           value: countText(sumOf(points.map(({ retries }) => retries))),
-          title: 'Requests that were sent to another upstream after a failure',
+          title: 'Requests that were retried on another upstream after a failure',
         },
         {
-          name: 'Over a limit in 15 min',
+          name: 'Limited, last 15 min',
           value: countText(sumOf(points.map(({ limited }) => limited))),
-          title: 'Requests and connections that a limit refused or ended',
+          title: 'Requests and connections that were rejected or closed because of a limit',
         },
       ]}
     />

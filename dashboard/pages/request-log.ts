@@ -6,18 +6,18 @@ import type {
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import { EventFeed } from '../api/event-feed.ts'
 
-/** What the page keeps; older requests are dropped. */
+/** How many requests the page keeps. Older ones are dropped. */
 const KEPT_MAX = 500
 
-/** A request with a number of its own, which stays the same while others come and go. */
+/** A request with a stable key for rendering. */
 export interface LoggedRequest extends RequestDocument {
   readonly key: number
 }
 
-/** The requests of the cluster as they end, newest first. */
+/** A live log of completed requests across the cluster, newest first. */
 export class RequestLog {
   readonly requests = signal<readonly LoggedRequest[]>([])
-  /** Requests that matched but were not sent, since the feed began. */
+  /** How many matching requests the server has skipped since the feed started. */
   readonly skipped = signal(0)
   readonly missingNodes = signal<RequestsDocument['missing_nodes']>([])
   readonly isPaused = signal(false)
@@ -32,7 +32,7 @@ export class RequestLog {
     this.api = api
   }
 
-  /** Follows the requests that match this query, from now on. */
+  /** Clears the log and subscribes to the requests that match `query`. */
   follow(query: string): void {
     this.path = `/requests${query === '' ? '' : `?${query}`}`
     batch(() => {
@@ -42,7 +42,7 @@ export class RequestLog {
     if (!this.isPaused.peek()) this.connect()
   }
 
-  /** While it is paused, nodes gather nothing for this page. */
+  /** Pausing closes the stream, so nodes stop collecting requests for this page. */
   setPaused(isPaused: boolean): void {
     this.isPaused.value = isPaused
     if (isPaused) this.close()

@@ -9,7 +9,7 @@ import { RequestLine } from '../parts/request-table.tsx'
 import { hrefOf } from '../router.ts'
 import type { LoggedRequest } from './request-log.ts'
 
-/** Captured requests may have bodies. */
+/** A live or captured request. Only captured requests can have bodies. */
 type ShownRequest = LoggedRequest & Pick<CapturedRequestDocument, 'request_body' | 'response_body'>
 
 interface RowProps {
@@ -19,7 +19,7 @@ interface RowProps {
   readonly toggle: () => void
 }
 
-/** A request in a line. Opened, it shows everything that the node tells about it. */
+/** A table row for one request. When expanded, it shows everything that the node recorded. */
 export function RequestRow({ request, ...row }: RowProps): JSX.Element {
   const { path, cause, node_id: node } = request
   const notes = cause !== undefined && <span class="detail error">{causeText(cause)}</span>
@@ -55,7 +55,7 @@ function Details({ request }: { readonly request: ShownRequest }): JSX.Element {
             ['Client', request.client],
             ['Host', request.host],
             ['Protocol', request.protocol],
-            ['Body of the request', bytesText(request.request_bytes)],
+            ['Request body size', bytesText(request.request_bytes)],
             ['Upstreams tried', countText(request.attempts)],
             ['Last upstream', request.upstream],
             ['Reason', request.reason],
@@ -68,8 +68,8 @@ function Details({ request }: { readonly request: ShownRequest }): JSX.Element {
       </div>
       {(sent ?? received) !== undefined && (
         <div class="columns bodies">
-          <CapturedBody title="Body of the request" body={sent} />
-          <CapturedBody title="Body of the response" body={received} />
+          <CapturedBody title="Request body" body={sent} />
+          <CapturedBody title="Response body" body={received} />
         </div>
       )}
     </>

@@ -35,7 +35,7 @@ const METHODS = {
 
 const FILTERS = ['endpoint', 'tenant', 'status', 'method'] as const
 
-/** The requests of the cluster as they end. */
+/** A live view of completed requests across the cluster. */
 export function RequestsPage(): JSX.Element {
   const { api, router } = useApp()
   const { query } = router.route.value
@@ -91,8 +91,8 @@ export function RequestsPage(): JSX.Element {
       {endpoint === '' && <CaptureList />}
       {log.skipped.value > 0 && (
         <p class="label">
-          {countText(log.skipped.value)} more came than this page shows (50 a second). Filter them,
-          or capture one endpoint, to see all.
+          {countText(log.skipped.value)} requests were skipped because this page shows at most 50
+          per second. To see them all, add a filter or capture an endpoint.
         </p>
       )}
       <RequestRows log={log} />
@@ -105,7 +105,7 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
   const toggle = (key: number): void => {
     const isOpening = open.value !== key
     open.value = isOpening ? key : undefined
-    // Further requests would push this one away.
+    // Pause, so that new requests don't scroll the expanded row away.
     if (isOpening) log.setPaused(true)
   }
   const requests = log.requests.value
@@ -113,7 +113,7 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
     if (log.failure.value !== undefined) return null
     return (
       <Empty title={log.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
-        <p>Requests appear here when they end. Earlier ones are in the access log of the nodes.</p>
+        <p>Requests appear here when they complete. For earlier ones, see the nodes’ access logs.</p>
       </Empty>
     )
   }

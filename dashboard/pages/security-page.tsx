@@ -25,7 +25,7 @@ import {
   type Total,
 } from './limit-totals.ts'
 
-/** What the cluster refuses, and what operators refused. */
+/** The security page: port access, certificates, bans, blocks, revocations and rejections. */
 export function SecurityPage(): JSX.Element {
   const { value: limits, failure, refresh } = useDocument<LimitsDocument>('/limits', 3_000)
   const { value: automatic, refresh: reread } = useDocument<CertificatesDocument>(
@@ -50,7 +50,7 @@ export function SecurityPage(): JSX.Element {
             <Bans limits={limits} changed={refresh} />
             <Blocks />
             <Revocations />
-            <Totals title="Refused without permission" totals={refusalsOf(limits)} />
+            <Totals title="Rejected as unauthorized" totals={refusalsOf(limits)} />
             <Totals title="Limits exceeded" totals={exceededLimitsOf(limits)} />
           </div>
           {hasAutomatic && <AutomaticCertificates of={automatic} changed={reread} />}
@@ -68,7 +68,7 @@ function Ports({ limits }: LimitsProps): JSX.Element {
   const older = limits.nodes.filter(({ ports }) => ports === undefined).map((node) => node.node_id)
   return (
     <section>
-      <h2>Who may use the ports</h2>
+      <h2>Port access</h2>
       <ul class="rows ports">
         {portsOf(limits).map(({ port, access, open, nodes }) => (
           <li key={`${port} ${access}`}>
@@ -76,11 +76,11 @@ function Ports({ limits }: LimitsProps): JSX.Element {
               <State tone={open ? 'warning' : 'good'}>{port} port</State>
               <span class="detail">{nodes.join(', ')}</span>
             </span>
-            <span>{open ? 'anyone who reaches it' : access}</span>
+            <span>{open ? 'no authentication' : access}</span>
           </li>
         ))}
       </ul>
-      {older.length > 0 && <p class="label">Not known of {older.join(', ')}: an older release.</p>}
+      {older.length > 0 && <p class="label">Not reported by {older.join(', ')} (older version).</p>}
     </section>
   )
 }
@@ -111,11 +111,11 @@ function Certificates({ limits }: LimitsProps): JSX.Element {
 
 function KeySets({ limits }: LimitsProps): JSX.Element {
   return (
-    <Part title="Key sets" none="No port is configured with a key set (JWKS).">
+    <Part title="Key sets (JWKS)" none="No port is configured with a JWKS.">
       {keySetsOf(limits).map(({ url, keys, loaded, nodes }) => (
         <li key={`${url} ${nodes.join()}`}>
           <State tone={loaded ? 'good' : 'bad'}>{url}</State>
-          <span class="number">{loaded ? countOf(keys, 'key') : 'cannot be loaded'}</span>
+          <span class="number">{loaded ? countOf(keys, 'key') : 'failed to load'}</span>
         </li>
       ))}
     </Part>
@@ -128,19 +128,19 @@ function Bans({ limits, changed }: LimitsProps & { readonly changed: () => void 
     const path = `/bans/${encodeURIComponent(address)}`
     const { missing_nodes: missing } = await api.call<UnbannedDocument>('DELETE', path)
     changed()
-    return missing.length === 0 ? 'Lifted.' : `${countOf(missing.length, 'node')} did not respond.`
+    return missing.length === 0 ? 'Unbanned.' : `${countOf(missing.length, 'node')} did not respond.`
   }
   return (
-    <Part title="Banned addresses" none="No address is banned.">
+    <Part title="Banned IP addresses" none="No IP addresses are banned.">
       {bansOf(limits).map(({ address, port, until, nodes }) => (
         <li key={`${address} ${port} ${nodes.join()}`}>
           <span>
             {address}
             <span class="detail">
-              {port} port of {nodes.join(', ')}, ends <Until time={until} />
+              {port} port on {nodes.join(', ')}, expires <Until time={until} />
             </span>
           </span>
-          <Action label="Lift" run={async () => lift(address)} />
+          <Action label="Unban" run={async () => lift(address)} />
         </li>
       ))}
     </Part>
@@ -150,7 +150,7 @@ function Bans({ limits, changed }: LimitsProps & { readonly changed: () => void 
 function Blocks(): JSX.Element {
   const { value } = useDocument<BlocksDocument>('/blocks', 5_000)
   return (
-    <Part title="Blocked endpoints" none="No endpoint is blocked.">
+    <Part title="Blocked endpoints" none="No endpoints are blocked.">
       {value?.blocks.map(({ endpoint_id: id, tenant_id: tenant, until, reason }) => (
         <li key={JSON.stringify([tenant, id])}>
           <span>
@@ -158,7 +158,7 @@ function Blocks(): JSX.Element {
             {reason !== undefined && <span class="detail">{reason}</span>}
           </span>
           <span class="number">
-            ends <Until time={until} />
+            expires <Until time={until} />
           </span>
         </li>
       ))}
@@ -170,7 +170,7 @@ function InvalidRules(): JSX.Element | undefined {
   const { rules = [] } = useDocument<RulesDocument>('/access/rules?invalid', 5_000).value ?? {}
   if (rules.length === 0) return undefined
   return (
-    <Part title="Invalid rules, which admit nobody" none="">
+    <Part title="Invalid rules, which deny all requests" none="">
       {rules.map(({ name, invalid }) => (
         <li key={name}>
           <span>
@@ -189,10 +189,10 @@ function Revocations(): JSX.Element {
   const restore = async (id: string): Promise<string> => {
     await api.call('DELETE', `/tokens/revocations/${encodeURIComponent(id)}`)
     refresh()
-    return 'Valid again.'
+    return 'The tokens are valid again.'
   }
   return (
-    <Part title="Revoked tokens" none="No token is revoked.">
+    <Part title="Revoked tokens" none="No tokens are revoked.">
       {value?.revocations.map(({ id, since }) => (
         <li key={id}>
           <span>
@@ -203,7 +203,7 @@ function Revocations(): JSX.Element {
           </span>
           <Action
             label="Restore"
-            question="Programs with these tokens may connect again."
+            question="Clients and agents with these tokens will be able to connect again."
             run={async () => restore(id)}
           />
         </li>
@@ -214,7 +214,7 @@ function Revocations(): JSX.Element {
 
 function Totals({ title, totals }: { title: string; totals: readonly Total[] }): JSX.Element {
   return (
-    <Part title={title} none="Nothing since the nodes started.">
+    <Part title={title} none="None since the nodes started.">
       {totals.map(({ name, total }) => (
         <li key={name}>
           <span>{name}</span>
@@ -227,9 +227,9 @@ function Totals({ title, totals }: { title: string; totals: readonly Total[] }):
 
 interface PartProps {
   readonly title: string
-  /** What an empty list means. */
+  /** The message to show when the list is empty. */
   readonly none: string
-  /** The items; undefined until they are known. */
+  /** The list items. Undefined until loaded. */
   readonly children: readonly ComponentChildren[] | undefined
 }
 

@@ -12,23 +12,23 @@ export interface ServicesDocument {
   readonly next?: string | undefined
 }
 
-/** Each reading can make agents dial the targets. */
+/** The polling interval. It is long because each poll can make agents dial their targets. */
 const EVERY_MS = 10_000
 
-/** The first network services that match. The tenant '' is that of no tenant. */
+/** Polls the first page of matching network services. `tenant: ''` means no tenant. */
 export function useServices(filter: Readonly<Record<string, string>>): Shown<ServicesDocument> {
   const query = new URLSearchParams({ ...filter, limit: String(useRowLimit()) })
   return useLastValue(useDocument(`/services?${query}`, EVERY_MS))
 }
 
-/** The network service that has the name of this endpoint, if there is one. */
+/** Polls for the network service with this endpoint's id, if there is one. */
 export function useService({ id, tenantId: tenant }: Required<CommandEndpoint>) {
   const query = new URLSearchParams({ id, tenant })
   const { value, failure } = useDocument<ServicesDocument>(`/services?${query}`, EVERY_MS)
   return { service: value?.services[0], isKnown: (value ?? failure) !== undefined }
 }
 
-/** The network services of all networks, and whether they reach their targets. */
+/** Lists all network services and whether their targets are reachable. */
 export function ServicesPage(): JSX.Element {
   const { value, failure } = useServices({})
   return (
@@ -43,9 +43,9 @@ export function ServicesPage(): JSX.Element {
       </header>
       <Failure failure={failure} />
       {value?.services.length === 0 && (
-        <Empty title="There is no network service.">
+        <Empty title="No network services.">
           <p>
-            <code>piko admin service create</code> gives one target in a network its own endpoint.
+            <code>piko admin service create</code> exposes one target in a network as an endpoint.
           </p>
         </Empty>
       )}
@@ -78,7 +78,7 @@ interface ServiceProps {
 export function ServiceState({ service: { state, cause } }: ServiceProps): JSX.Element {
   if (state !== 'online') return <State tone="bad">Offline</State>
   if (cause === undefined) return <State tone="good">Online</State>
-  return <State tone="warning">Online, but a replica fails</State>
+  return <State tone="warning">Online, but a replica is failing</State>
 }
 
 export function NetworkLink({ service: { via, tenant_id: tenant } }: ServiceProps): JSX.Element {

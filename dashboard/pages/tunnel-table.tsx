@@ -11,11 +11,11 @@ import { Age, Until } from '../parts/time.tsx'
 
 interface TunnelTableProps {
   readonly tunnels: readonly TunnelDocument[]
-  /** A tunnel was asked to move. */
+  /** Called after a tunnel was told to disconnect. */
   readonly changed: () => void
 }
 
-/** Tunnels with what is known of their agents. */
+/** A table of tunnels and the agents that opened them. */
 export function TunnelTable({ tunnels, changed }: TunnelTableProps): JSX.Element {
   if (tunnels.length === 0) {
     return <p class="label">No agent is connected.</p>
@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
   { title: 'Node', cell: ({ node_id: node }) => node },
   { title: 'Connected', cell: ({ connected_at: since }) => <Age of={since} /> },
   {
-    title: 'Round trip',
+    title: 'RTT',
     isNumber: true,
     cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : latencyText(rtt)),
   },
@@ -61,7 +61,7 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
     ),
   },
   {
-    title: 'From / to the agent',
+    title: 'Received / sent',
     isNumber: true,
     cell: ({ received_bytes: received, sent_bytes: sent }) =>
       `${bytesText(received)} / ${bytesText(sent)}`,
@@ -92,10 +92,10 @@ function Disconnect(props: { tunnel: TunnelDocument; done: () => void }): JSX.El
     const path = `/tunnels/${encodeURIComponent(id)}/disconnect`
     const { in_flight: count } = await api.call<DisconnectedDocument>('POST', path)
     props.done()
-    if (silent === true) return 'It has ended.'
-    return count === 0 ? 'It moves.' : `${countOf(count, 'request')} finish first.`
+    if (silent === true) return 'The tunnel was closed.'
+    return count === 0 ? 'The tunnel is moving.' : `Waiting for ${countOf(count, 'request')} to finish.`
   }
-  if (silent === true) return <Action label="End the silent tunnel" run={run} />
-  if (moving) return <span class="label">Moves to another node</span>
+  if (silent === true) return <Action label="Close unresponsive tunnel" run={run} />
+  if (moving) return <span class="label">Moving to another node</span>
   return <Action label="Disconnect" run={run} />
 }

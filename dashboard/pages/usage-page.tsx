@@ -17,11 +17,11 @@ const HOUR_MS = 3_600_000
 
 const ENDPOINTS_MAX = 50
 
-/** Which tenants and endpoints use most. */
+/** Shows the tenants and endpoints with the highest usage. */
 export function UsagePage(): JSX.Element {
   const { router, nowMs } = useApp()
   const days = choiceOf(PERIODS, router.route.value.query.get('days'), '1')
-  // Whole hours are counted: the address of the document stays the same within one.
+  // Usage is counted in whole hours. Rounding also keeps the polled URL stable within an hour.
   const toMs = Math.floor(nowMs.value / HOUR_MS) * HOUR_MS
   const from = new Date(toMs - Number(days) * 24 * HOUR_MS).toISOString()
   const { value, failure } = useDocument<UsageDocument>(
@@ -40,7 +40,7 @@ export function UsagePage(): JSX.Element {
         />
         {value !== undefined && (
           <span class="label count">
-            counted for <Age of={value.counted_since} />
+            tracked for <Age of={value.counted_since} />
           </span>
         )}
       </header>
@@ -55,8 +55,8 @@ function Tables({ usage }: { readonly usage: UsageDocument }): JSX.Element {
   const lost = gaps.map(({ node_id: id, since }) => ({ id, error: `counts lost after ${since}` }))
   if (tenants.length === 0 && endpoints.length === 0) {
     return (
-      <Empty title="Nothing was used in this time.">
-        <p>Requests count when they end, tunnels while they are connected.</p>
+      <Empty title="No usage in this period.">
+        <p>Requests are counted when they complete, and tunnels while they are connected.</p>
       </Empty>
     )
   }
@@ -89,7 +89,7 @@ function Tables({ usage }: { readonly usage: UsageDocument }): JSX.Element {
   )
 }
 
-/** Who uses most may differ between requests and bytes. */
+/** Names the top tenant by requests and by bytes, which may differ. */
 function mostOf(tenants: UsageDocument['tenants']): string {
   type Tenant = UsageDocument['tenants'][number]
   const most = (of: (tenant: Tenant) => number): string => {
@@ -137,7 +137,7 @@ function countColumns(total: UsageCountsDocument): readonly Column<UsageCountsDo
     { title: 'From clients', isNumber: true, cell: (row) => bytesText(row.received_bytes) },
     { title: 'To clients', isNumber: true, cell: (row) => bytesText(row.sent_bytes) },
     {
-      title: 'Tunnel time, summed',
+      title: 'Total tunnel time',
       isNumber: true,
       cell: ({ tunnel_seconds: seconds }) => spanText(seconds * 1_000),
     },

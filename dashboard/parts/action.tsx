@@ -5,19 +5,19 @@ import { useMayWrite } from '../app.ts'
 import { sentence } from './state.tsx'
 
 export interface ActionProps {
-  /** A verb: `Drain`. */
+  /** The button text: a verb such as `Drain`. */
   readonly label: string
-  /** What will happen, for the operator to confirm. Without it the action begins at once. */
+  /** The confirmation prompt. If omitted, the action runs immediately. */
   readonly question?: ComponentChildren
-  /** Resolves with what happened, in a sentence. */
+  /** Performs the action and resolves with a status message. */
   readonly run: () => Promise<string>
 }
 
 type Step = 'idle' | 'asking' | 'running'
 
 /**
- * A button for something that changes the cluster. It says what will happen, and what happened. An
- * operator who may only read does not see it.
+ * A button for an admin action, with optional confirmation and a status message. Hidden from
+ * read-only operators.
  */
 export function Action({ label, question, run }: ActionProps): JSX.Element | null {
   const step = useSignal<Step>('idle')
@@ -33,7 +33,7 @@ export function Action({ label, question, run }: ActionProps): JSX.Element | nul
     step.value = 'idle'
   }
   const press = (): void => {
-    // A disabled button would lose the focus.
+    // Ignore the click instead of disabling the button, because a disabled button loses focus.
     if (step.value === 'running') return
     outcome.value = undefined
     if (question === undefined) void begin()

@@ -6,7 +6,7 @@ interface CapturedBodyProps {
   readonly body: CapturedBodyDocument | undefined
 }
 
-/** The beginning of a body, if it was recorded. */
+/** Shows a recorded body, which may be truncated. Renders nothing if there is none. */
 export function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | null {
   if (body === undefined) return null
   const { text, truncated } = body
@@ -14,10 +14,10 @@ export function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | 
     <div>
       <h3>
         {title}
-        {truncated && <span class="label"> – its beginning</span>}
+        {truncated && <span class="label"> – truncated</span>}
       </h3>
       {text === undefined ? (
-        <p class="label">It is no text. The HAR file has it as base64.</p>
+        <p class="label">Binary content. The HAR file includes it as base64.</p>
       ) : (
         <pre tabIndex={0}>{indented(text)}</pre>
       )}
@@ -25,7 +25,7 @@ export function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | 
   )
 }
 
-/** JSON on several lines; any other text as it is. */
+/** Pretty-prints JSON. Any other text is returned unchanged. */
 function indented(text: string): string {
   if (!/^\s*[[{]/.test(text)) return text
   try {

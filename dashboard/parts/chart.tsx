@@ -1,29 +1,29 @@
 import { useSignal } from '@preact/signals'
 import type { JSX, TargetedPointerEvent } from 'preact'
 
-/** A line of a chart. A value is undefined where there was nothing to measure. */
+/** One series in a chart. A value is undefined where there is no data. */
 export interface ChartLine {
   readonly name: string
   readonly values: readonly (number | undefined)[]
-  /** `quiet` stays after the first line. */
+  /** The line's style. `quiet` is a muted line for a secondary series. */
   readonly tone?: 'error' | 'warning' | 'quiet'
 }
 
 export interface ChartProps {
   readonly title: string
   readonly lines: readonly ChartLine[]
-  /** When each value was measured (RFC 3339). */
+  /** The timestamp of each value (RFC 3339). */
   readonly times: readonly string[]
   readonly format: (value: number) => string
-  /** The value in place of the last one, for example a total. */
+  /** Text to show instead of the latest value, such as a total. */
   readonly summary?: string
 }
 
 const HEIGHT = 40
 
 /**
- * A number with its last 15 minutes. It shows the newest value, and beside the pointer the values
- * of that time.
+ * A line chart of the last 15 minutes, headed by the latest value. Hovering shows a tooltip with
+ * the values at that time.
  */
 export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
   const pointed = useSignal<number | undefined>(undefined)
@@ -73,16 +73,16 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
   )
 }
 
-/** The next round number: 1, 2 or 5 times a power of ten. */
+/** Rounds the peak up to 1, 2 or 5 times a power of ten. */
 function axisTop(peak: number): number {
   const unit = 10 ** Math.floor(Math.log10(peak))
   return unit * ([1, 2, 5].find((factor) => factor * unit >= peak) ?? 10)
 }
 
 interface PlotProps extends Pick<ChartProps, 'lines'> {
-  /** The index below the pointer. */
+  /** The index of the data point under the pointer. */
   readonly at: number | undefined
-  /** The value at the upper edge. */
+  /** The maximum of the y axis. */
   readonly top: number
 }
 
@@ -105,7 +105,7 @@ function Plot({ lines, at, top }: PlotProps): JSX.Element {
   )
 }
 
-/** The line through the values, interrupted where one is missing. A single value is a dash. */
+/** Builds the SVG path of a series, with gaps for missing values. An isolated value is a dash. */
 export function linePath(values: readonly (number | undefined)[], top: number): string {
   let path = ''
   let isOpen = false
@@ -119,7 +119,7 @@ export function linePath(values: readonly (number | undefined)[], top: number): 
   return path
 }
 
-/** `14:02:10`, in the time zone of the operator. */
+/** Formats a timestamp as `14:02:10` in the browser's time zone. */
 export function clockText(time: string): string {
   return new Date(time).toLocaleTimeString('en-GB')
 }

@@ -3,12 +3,12 @@ import type { JSX } from 'preact'
 export interface ChoiceProps<Value extends string> {
   readonly label: string
   readonly value: Value
-  /** Each value with its text. */
+  /** Maps each value to its display text. */
   readonly options: Readonly<Record<Value, string>>
   readonly choose: (value: Value) => void
 }
 
-/** One value of a few. */
+/** A dropdown with a fixed set of options. */
 export function Choice<Value extends string>(props: ChoiceProps<Value>): JSX.Element {
   const { label, value, options, choose } = props
   return (
@@ -26,7 +26,10 @@ export function Choice<Value extends string>(props: ChoiceProps<Value>): JSX.Ele
   )
 }
 
-/** The value in an address, or the standard one: addresses may be typed by hand. */
+/**
+ * Validates a query parameter against `options`, falling back to the default, since URLs can be
+ * edited by hand.
+ */
 export function choiceOf<Value extends string>(
   options: Readonly<Record<Value, string>>,
   value: string | null,

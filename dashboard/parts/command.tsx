@@ -4,13 +4,13 @@ import type { JSX } from 'preact'
 
 const NOTE_MS = 2_000
 
-/** A command to copy. Where the browser does not let pages copy, the command is selected. */
+/** A shell command with a copy button. If the clipboard is unavailable, it selects the text. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const code = useRef<HTMLElement>(null)
   const note = useSignal('')
   const copy = async (): Promise<void> => {
     try {
-      // Missing on pages without TLS, unless they are of this machine.
+      // `navigator.clipboard` exists only in secure contexts (HTTPS or localhost).
       await navigator.clipboard.writeText(text)
       note.value = 'Copied'
     } catch {
@@ -22,7 +22,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   return (
     <div class="command">
       <code ref={code} tabIndex={0}>
-        {/* A browser would break a line within a flag, after its hyphens. */}
+        {/* Keep the browser from wrapping inside a flag, after a hyphen. */}
         {text
           .split(/(\s+)/)
           .map((part, at) =>

@@ -2,22 +2,22 @@ import type { ComponentChildren, JSX } from 'preact'
 
 export interface Column<Row> {
   readonly title: string
-  /** Stands above the column in place of the title. */
+  /** Custom header content, shown instead of the title. */
   readonly head?: ComponentChildren
   readonly cell: (row: Row) => ComponentChildren
-  /** Numbers stand below each other. */
+  /** Right-aligns the column. */
   readonly isNumber?: boolean
 }
 
 export interface DataTableProps<Row> {
-  /** What the rows are, for screen readers. */
+  /** Describes the table for screen readers. */
   readonly caption: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly keyOf: (row: Row) => string
 }
 
-/** Rows of one kind. On a narrow screen each row is a card with the titles beside the values. */
+/** A generic table. On narrow screens, each row becomes a card with labelled values. */
 export function DataTable<Row>(props: DataTableProps<Row>): JSX.Element {
   const { caption, columns, rows, keyOf } = props
   const classOf = ({ isNumber }: Column<Row>) => (isNumber === true ? 'number' : undefined)

@@ -7,11 +7,11 @@ import { sentence } from './state.tsx'
 interface DialogProps {
   readonly title: string
   readonly closed: () => void
-  /** `close` gives the focus back to where it was. */
+  /** Renders the content. Calling `close` closes the dialog and restores the previous focus. */
   readonly children: (close: () => void) => ComponentChildren
 }
 
-/** A window before the page, open for as long as it is rendered. */
+/** A modal dialog that is open for as long as it is mounted. */
 export function Dialog({ title, closed, children }: DialogProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const id = useId()
@@ -25,9 +25,9 @@ export function Dialog({ title, closed, children }: DialogProps): JSX.Element {
 }
 
 interface FormProps {
-  /** The text of the button that submits. */
+  /** The text of the submit button. */
   readonly verb: string
-  /** If it rejects, the form stays and shows the reason. */
+  /** Submits the form. If it rejects, the form stays open and shows the error. */
   readonly send: (form: FormData) => Promise<void>
   readonly cancel: () => void
   readonly children: ComponentChildren
@@ -87,7 +87,7 @@ export function Field({ title, hint, children }: FieldProps): JSX.Element {
   )
 }
 
-/** The items of a field in which commas separate them. */
+/** Splits comma-separated input into trimmed, non-empty items. */
 export function itemsOf(text: string): string[] {
   return text
     .split(',')

@@ -7,39 +7,39 @@ import { Age } from './time.tsx'
 
 interface Shown {
   readonly tone: Tone
-  /** Follows the subject: `n1 joined the cluster`. */
+  /** The text after the event's subject, as in `n1 joined the cluster`. */
   readonly text: string
 }
 
 const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'node.joined': { tone: 'good', text: 'joined the cluster' },
-  'node.unreachable': { tone: 'bad', text: 'does not respond' },
-  'node.returned': { tone: 'good', text: 'is back' },
-  'node.draining': { tone: 'warning', text: 'sends its agents to other nodes' },
-  'node.uninformed': { tone: 'bad', text: 'started without the records of the cluster' },
-  'node.left': { tone: 'idle', text: 'was stopped' },
-  'problem.raised': { tone: 'bad', text: 'has the problem' },
-  'problem.cleared': { tone: 'good', text: 'no longer has the problem' },
+  'node.unreachable': { tone: 'bad', text: 'is unreachable' },
+  'node.returned': { tone: 'good', text: 'is reachable again' },
+  'node.draining': { tone: 'warning', text: 'is draining' },
+  'node.uninformed': { tone: 'bad', text: 'started without the cluster’s state' },
+  'node.left': { tone: 'idle', text: 'shut down' },
+  'problem.raised': { tone: 'bad', text: 'raised the problem' },
+  'problem.cleared': { tone: 'good', text: 'cleared the problem' },
   'endpoint.online': { tone: 'good', text: 'is online' },
-  'endpoint.offline': { tone: 'bad', text: 'has no agent' },
+  'endpoint.offline': { tone: 'bad', text: 'is offline' },
   'agent.enrolled': { tone: 'good', text: 'enrolled' },
-  'agent.reenrolled': { tone: 'warning', text: 'was re-imaged, and has a new key pair' },
-  'agent.waiting': { tone: 'warning', text: 'waits for approval' },
-  'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
-  'port.opened': { tone: 'warning', text: 'got a TCP port' },
-  'port.closed': { tone: 'idle', text: 'lost a TCP port' },
+  'agent.reenrolled': { tone: 'warning', text: 'was re-imaged and has a new key pair' },
+  'agent.waiting': { tone: 'warning', text: 'is waiting for approval' },
+  'agent.duplicated': { tone: 'warning', text: 'is running on several machines' },
+  'port.opened': { tone: 'warning', text: 'had a TCP port opened' },
+  'port.closed': { tone: 'idle', text: 'had a TCP port closed' },
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
-  'certificate.issued': { tone: 'good', text: 'got a certificate' },
-  'certificate.failed': { tone: 'bad', text: 'got no new certificate' },
-  'config.reloaded': { tone: 'idle', text: 'took over a changed configuration' },
-  'config.rejected': { tone: 'bad', text: 'refused a changed configuration' },
+  'certificate.issued': { tone: 'good', text: 'was issued a certificate' },
+  'certificate.failed': { tone: 'bad', text: 'failed to get a certificate' },
+  'config.reloaded': { tone: 'idle', text: 'reloaded its configuration' },
+  'config.rejected': { tone: 'bad', text: 'rejected a configuration change' },
   'limit.exceeded': { tone: 'warning', text: 'was exceeded' },
   'token.revoked': { tone: 'idle', text: 'was revoked' },
 }
 
 const SHOWN_MAX = 8
 
-/** The last changes in the cluster, newest first. Single tunnels are no news. */
+/** Lists recent cluster events, newest first. Events for individual tunnels are omitted. */
 export function EventList(): JSX.Element {
   const types = Object.keys(EVENTS).join(',')
   const { value } = useDocument<{ events: readonly EventDocument[] }>(
@@ -47,7 +47,7 @@ export function EventList(): JSX.Element {
     3_000,
   )
   const events = value?.events ?? []
-  if (events.length === 0) return <p class="label">Nothing has changed since this node started.</p>
+  if (events.length === 0) return <p class="label">No events since this node started.</p>
   return (
     <ul class="rows">
       {events.toReversed().map((event) => (

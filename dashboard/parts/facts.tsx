@@ -2,7 +2,7 @@ import type { ComponentChildren, JSX } from 'preact'
 
 export type Fact = readonly [name: string, value: ComponentChildren]
 
-/** Names with their values, below each other. Facts without a value are left out. */
+/** A list of name/value pairs. Entries without a value are omitted. */
 export function Facts({ facts }: { readonly facts: readonly Fact[] }): JSX.Element {
   return (
     <dl class="facts">

@@ -3,13 +3,13 @@ import type { JSX } from 'preact'
 export interface Figure {
   readonly name: string
   readonly value: string
-  /** What the number means, where its name does not say it all. */
+  /** A tooltip, for when the name alone doesn't explain the number. */
   readonly title?: string
-  /** The page that shows more. */
+  /** A link to the page with more detail. */
   readonly href?: string
 }
 
-/** A row of numbers. */
+/** A row of key numbers. */
 export function Figures({ figures }: { readonly figures: readonly Figure[] }): JSX.Element {
   return (
     <dl class="figures">

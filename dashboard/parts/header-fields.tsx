@@ -6,7 +6,7 @@ interface HeaderFieldsProps {
   readonly fields: Readonly<Record<string, readonly string[]>>
 }
 
-/** The header of a request or response. */
+/** Lists request or response headers. */
 export function HeaderFields({ title, fields }: HeaderFieldsProps): JSX.Element {
   return (
     <div>

@@ -3,9 +3,9 @@ import { compareNaturally } from '../../src/std/natural-order.ts'
 import { hrefOf } from '../router.ts'
 
 interface LabelsProps {
-  /** As `region=eu`. */
+  /** Formatted labels, such as `region=eu`. */
   readonly labels: readonly string[]
-  /** The page that a label searches. */
+  /** The page whose search each label links to. */
   readonly page: string
 }
 
@@ -13,7 +13,7 @@ export function labelTexts(labels: Readonly<Record<string, string>>): string[] {
   return Object.entries(labels).map((label) => label.join('='))
 }
 
-/** Labels, each a link to all that have it. */
+/** Shows labels as links that search for everything with the same label. */
 export function Labels({ labels, page }: LabelsProps): JSX.Element | null {
   if (labels.length === 0) return null
   return (

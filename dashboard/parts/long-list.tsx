@@ -3,19 +3,19 @@ import { useRef } from 'preact/hooks'
 import { type Shown, useApp, useDocument } from '../app.ts'
 import { countText } from './quantities.ts'
 
-/** A few screens. Their layout is the largest part of the time until a list shows. */
+/** The initial row count: a few screens. Kept small because layout dominates a list's load time. */
 const FIRST_ROWS = 40
-/** How many more rows come at each request. The API has a limit of 1,000. */
+/** How many rows each click on "Show more" adds. The API returns at most 1,000. */
 const MORE_ROWS = 100
 const ROWS_MAX = 1_000
 
-/** How many rows of its list the page shows. */
+/** Returns the number of rows to show, from the `rows` query parameter. */
 export function useRowLimit(): number {
   const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
   return rows > 0 ? Math.min(rows, ROWS_MAX) : FIRST_ROWS
 }
 
-/** The first rows of a list that the server searches. Values that are '' are not sent. */
+/** Polls the first rows of a list with server-side search. Empty parameters are omitted. */
 export function useLongList<Document>(
   path: string,
   search: Readonly<Record<string, string>>,
@@ -25,14 +25,14 @@ export function useLongList<Document>(
   return useLastValue(useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000))
 }
 
-/** While another search runs, the result of the last one stays. */
+/** Keeps returning the previous result while a new search is loading. */
 export function useLastValue<Document>(shown: Shown<Document>): Shown<Document> {
   const last = useRef(shown.value)
   last.current = shown.value ?? last.current
   return { ...shown, value: last.current }
 }
 
-/** The way to the further rows of such a list. */
+/** The "Show more" button below a truncated list. */
 export function MoreRows({ count, total }: { count: number; total: number }): JSX.Element | null {
   const { router } = useApp()
   if (count >= total) return null
@@ -43,7 +43,7 @@ export function MoreRows({ count, total }: { count: number; total: number }): JS
           Show more
         </button>
       ) : (
-        `These are the first ${countText(ROWS_MAX)}. Search to find the others.`
+        `Showing the first ${countText(ROWS_MAX)}. Use the search to find the rest.`
       )}
     </p>
   )

@@ -1,9 +1,9 @@
 type Counts = Readonly<Record<string, number>>
 
-/** How requests ended: Piko's failures by cause, and the responses of services by class. */
+/** Request outcomes: Piko's errors by cause, and service responses by status class. */
 export interface Outcomes {
   readonly errors: Counts
-  /** Missing when a load balancer has led the page's request to a node of 0.2.0. */
+  /** Missing if a load balancer routed the dashboard's request to a version 0.2.0 node. */
   readonly statuses?: Counts
 }
 
@@ -11,7 +11,10 @@ export function serviceErrorsOf({ statuses }: Pick<Outcomes, 'statuses'>): numbe
   return statuses?.['5xx'] ?? 0
 }
 
-/** Why requests failed. To a client, the 5xx of a service is a failure like those of Piko. */
+/**
+ * Returns failure counts by cause. Service 5xx responses are included, because clients see them as
+ * failures too.
+ */
 export function causesOf(outcomes: Outcomes): Counts {
   return { ...outcomes.errors, service_5xx: serviceErrorsOf(outcomes) }
 }

@@ -25,6 +25,6 @@ test.each([
   [spanText(59_999), '59 s'],
   [spanText(4_800_000), '1 h 20 min'],
   [spanText(86_400_000 * 12.5), '12 d'],
-])('a quantity is written %s', (text, expected) => {
+])('formats a quantity as %s', (text, expected) => {
   expect(text).toBe(expected)
 })

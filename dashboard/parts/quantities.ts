@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as the page writes them: short, and steady in their width. */
+/** Formatters for numbers, sizes and durations. The output is short and of fairly stable width. */
 
 const WHOLE = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 
@@ -6,19 +6,19 @@ export function countText(count: number): string {
   return WHOLE.format(count)
 }
 
-/** `3 tunnels`, `1 tunnel`. `many` is needed where an s does not make the plural. */
+/** Formats a count with its noun: `3 tunnels`, `1 tunnel`. Pass `plural` for irregular nouns. */
 export function countOf(count: number, one: string, many = `${one}s`): string {
   return `${countText(count)} ${count === 1 ? one : many}`
 }
 
-/** Two significant digits where they matter: `0.25`, `3.4`, `120`. */
+/** Formats a number with fewer decimals the larger it is: `0.25`, `3.4`, `120`. */
 export function numberText(value: number): string {
   if (value === 0) return '0'
   if (value < 0.995) return value.toFixed(2)
   return value < 9.95 ? value.toFixed(1) : countText(value)
 }
 
-/** `0.2 %`; a share above none is never shown as none. */
+/** Formats a fraction as a percentage: `0.2 %`. A nonzero value is never rounded to zero. */
 export function shareText(share: number): string {
   const percent = share * 100
   if (percent > 0 && percent < 0.1) return '< 0.1 %'
@@ -38,7 +38,7 @@ export function bytesText(bytes: number): string {
   return `${digits} ${BYTE_UNITS[unit]}`
 }
 
-/** How long a request took: `0.8 ms`, `42 ms`, `1.2 s`, `3 min`. */
+/** Formats a latency: `0.8 ms`, `42 ms`, `1.2 s`, `3 min`. */
 export function latencyText(ms: number): string {
   if (ms < 999.5) return `${ms < 9.95 ? ms.toFixed(1) : countText(ms)} ms`
   if (ms < 59_950) return `${ms < 9_950 ? (ms / 1_000).toFixed(1) : countText(ms / 1_000)} s`
@@ -52,7 +52,10 @@ const SPANS = [
   ['s', 1_000],
 ] as const
 
-/** A time span in its largest unit, and in the next one while that tells much: `1 h 20 min`. */
+/**
+ * Formats a duration in its largest unit. Below 10 of that unit, the next smaller unit is added:
+ * `1 h 20 min`.
+ */
 export function spanText(ms: number): string {
   const index = SPANS.findIndex(([, size]) => ms >= size)
   const [unit, size] = SPANS[index] ?? ['s', 1_000]

@@ -3,15 +3,15 @@ import { clockText } from './chart.tsx'
 import { bytesText, latencyText } from './quantities.ts'
 
 interface RequestTableProps {
-  /** Then no column names it. */
+  /** Omits the Endpoint column, for lists in which all requests have the same endpoint. */
   readonly isOfOneEndpoint?: boolean
-  /** The titles after the columns that all requests have. */
+  /** Titles of additional columns, shown after the standard ones. */
   readonly moreColumns?: readonly string[]
-  /** A RequestLine for each request, the newest first. */
+  /** One RequestLine per request, newest first. */
   readonly children: ComponentChildren
 }
 
-/** Requests, one in each line. */
+/** A table with one row per request. */
 export function RequestTable(props: RequestTableProps): JSX.Element {
   const { isOfOneEndpoint = false, moreColumns = [], children } = props
   return (
@@ -41,7 +41,7 @@ export function RequestTable(props: RequestTableProps): JSX.Element {
   )
 }
 
-/** What nodes and agents tell of each request. */
+/** The request properties that both nodes and agents report. */
 interface ShownRequest {
   readonly time: string
   readonly endpoint_id?: string | undefined
@@ -53,17 +53,17 @@ interface ShownRequest {
 
 interface RequestLineProps {
   readonly request: ShownRequest
-  /** As in the table. */
+  /** Must match the same prop of the enclosing RequestTable. */
   readonly isOfOneEndpoint?: boolean
-  /** The path with its query. */
+  /** The request path, including the query string. */
   readonly target: string
-  /** Below the target. */
+  /** Shown below the request path. */
   readonly notes: ComponentChildren
-  /** The cells of `moreColumns`. */
+  /** The cells for the table's `moreColumns`. */
   readonly moreCells?: readonly JSX.Element[]
   readonly isOpen: boolean
   readonly toggle: () => void
-  /** Shown below the line while it is open. */
+  /** Shown below the row while it is expanded. */
   readonly children: ComponentChildren
 }
 

@@ -6,16 +6,17 @@ const PAUSE_MS = 200
 export interface SearchFieldProps {
   readonly label: string
   readonly value: string
-  /** Called when the operator pauses typing. */
+  /** Called with the debounced input. */
   readonly search: (text: string) => void
 }
 
-/** A text by which the server searches. `/` leads to it. */
+/** A debounced search box. The `/` key focuses it. */
 export function SearchField({ label, value, search }: SearchFieldProps): JSX.Element {
   const timer = useRef<number | undefined>(undefined)
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => {
-    // A link may change the search. While the operator types, the field is ahead of the value.
+    // Following a link can change `value`. Don't overwrite the input while it has focus, because
+    // `value` lags behind what the operator is typing.
     if (field.current !== null && field.current !== document.activeElement)
       field.current.value = value
   }, [value])

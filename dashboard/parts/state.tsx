@@ -1,15 +1,15 @@
 import type { ComponentChildren, JSX } from 'preact'
 import type { ApiFailure } from '../api/api-client.ts'
 
-/** The only use of colour: `good` and `idle` need no attention. */
+/** The status colours, which are the only use of colour. `good` and `idle` need no attention. */
 export type Tone = 'good' | 'warning' | 'bad' | 'idle'
 
-/** A state: a dot with its colour, and always a word. */
+/** A status indicator: a coloured dot, always accompanied by text. */
 export function State({ tone, children }: { tone: Tone; children: ComponentChildren }) {
   return <span class={`state ${tone}`}>{children}</span>
 }
 
-/** Something that has nothing to show, and what to do next. */
+/** An empty state, with an optional hint on what to do next. */
 export function Empty({ title, children }: { title: string; children?: ComponentChildren }) {
   return (
     <div class="empty">
@@ -19,7 +19,7 @@ export function Empty({ title, children }: { title: string; children?: Component
   )
 }
 
-/** Why a part of the page has no value, or an old one. */
+/** Shows the API error that explains why data is missing or stale. */
 export function Failure({ failure }: { failure: ApiFailure | undefined }): JSX.Element | null {
   if (failure === undefined) return null
   return (
@@ -29,18 +29,18 @@ export function Failure({ failure }: { failure: ApiFailure | undefined }): JSX.E
   )
 }
 
-/** Nodes whose part is missing in a response. */
+/** Warns that a cluster-wide response lacks the data of some nodes. */
 export function MissingNodes({ nodes }: { nodes: readonly { id: string; error: string }[] }) {
   if (nodes.length === 0) return null
   const each = nodes.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <p class="notice" role="status">
-      Without the part of {each}.
+      Data is missing from {each}.
     </p>
   )
 }
 
-/** Errors of the API begin with a small letter and end without a full stop. */
+/** Capitalizes a message and adds a full stop, since API errors have neither. */
 export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`
 }

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useApp } from '../app.ts'
 import { spanText } from './quantities.ts'
 
-/** How long ago something was; the exact time is its title. */
+/** Shows the time elapsed since a timestamp, with the exact time as a tooltip. */
 export function Age({ of }: { readonly of: string }): JSX.Element {
   const { nowMs } = useApp()
   return (
@@ -12,7 +12,7 @@ export function Age({ of }: { readonly of: string }): JSX.Element {
   )
 }
 
-/** How long until something happens. */
+/** Shows the time remaining until a timestamp, with the exact time as a tooltip. */
 export function Until({ time }: { readonly time: string }): JSX.Element {
   const { nowMs } = useApp()
   const leftMs = Date.parse(time) - nowMs.value

@@ -7,14 +7,17 @@ import { countOf, countText, latencyText, numberText, shareText } from './quanti
 
 const POINT_S = 10
 
-/** Two minutes: the shortest time that is shown. */
+/** The charts span at least two minutes. */
 const POINTS_MIN = 12
 
 interface TrafficProps {
   readonly traffic: TrafficDocument
 }
 
-/** Rate, errors and duration of the last 15 minutes, from the first request on. */
+/**
+ * Charts of request rate, errors and latency over the last 15 minutes, starting at the first
+ * request.
+ */
 export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
   const first = traffic.points.findIndex(({ requests }) => requests > 0)
   const from = first < 0 ? 0 : Math.min(Math.max(first - 1, 0), traffic.points.length - POINTS_MIN)
@@ -32,17 +35,17 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
           lines={[{ name: 'requests', values: points.map(({ requests }) => requests / POINT_S) }]}
         />
         <Chart
-          title="Failed in 15 min, in Piko / 5xx of services"
+          title="Piko errors / service 5xx, last 15 min"
           times={times}
           format={countText}
           summary={`${countText(sumOf(errors))} / ${countText(sumOf(serviceErrors))}`}
           lines={[
-            { name: 'in Piko', values: errors, tone: 'error' },
+            { name: 'Piko errors', values: errors, tone: 'error' },
             { name: '5xx', values: serviceErrors, tone: 'warning' },
           ]}
         />
         <Chart
-          title="Duration, p50 / p99"
+          title="Latency, p50 / p99"
           times={times}
           format={latencyText}
           lines={[
@@ -59,16 +62,16 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
 function StatusClasses({ errors, statuses = {} }: Outcomes): JSX.Element {
   const counts = [
     ...['2xx', '3xx', '4xx', '5xx'].map(
-      (name) => [`${name} of services`, statuses[name] ?? 0] as const,
+      (name) => [`Service ${name}`, statuses[name] ?? 0] as const,
     ),
     ['Upgraded connections', statuses['1xx'] ?? 0],
-    ['Failed in Piko', sumOf(Object.values(errors))],
+    ['Piko errors', sumOf(Object.values(errors))],
   ] as const
   const total = sumOf(counts.map(([, count]) => count))
   const figures = counts.map(([name, count]) => ({
     name,
     value: shareText(total === 0 ? 0 : count / total),
-    title: `${countOf(count, 'request')} in 15 min`,
+    title: `${countOf(count, 'request')} in the last 15 min`,
   }))
   return <Figures figures={figures} />
 }

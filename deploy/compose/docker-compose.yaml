@@ -1,4 +1,4 @@
-# One node and one agent beside a service: docs/deploy/compose.md.
+# One node, one agent and an example service. See docs/deploy/compose.md.
 services:
   piko:
     image: piko:latest

@@ -1,12 +1,12 @@
-# The image of Piko, where a container registry can be reached:
+# Builds the Piko image. Requires access to a container registry:
 #
 #   docker build --file deploy/docker/Dockerfile --tag piko:latest .
 #
-# `make image` makes the same from packages of Debian and npm where none can.
+# Without a registry, `make image` builds an equivalent image from Debian and npm packages.
 ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
-# The build context has no .git: the commit is given.
+# The build context has no .git directory, so the commit is passed in.
 ARG COMMIT=""
 WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
@@ -17,7 +17,7 @@ COPY scripts scripts
 COPY src src
 RUN PIKO_COMMIT="${COMMIT}" npm run --silent bundle && sed -i '1s|.*|#!/usr/bin/node|' build/piko.cjs
 
-# What Node needs and nothing else: no shell, no package manager.
+# A minimal root filesystem with only what Node needs: no shell or package manager.
 FROM ${NODE_IMAGE} AS root
 RUN set -eux; \
     mkdir -p /out/usr/bin /out/etc/ssl/certs /out/tmp /out/usr/share /out/var/lib/piko; \
@@ -65,7 +65,7 @@ ENV PATH=/usr/bin NODE_ENV=production SSL_CERT_FILE=/etc/ssl/certs/ca-certificat
 USER 65532:65532
 EXPOSE 8000/tcp 8001/tcp 8002/tcp 8003/tcp 8003/udp
 STOPSIGNAL SIGTERM
-# A program without a health port, such as an agent as it comes, is not unhealthy for that.
+# With --optional, a process without a health port, such as an agent by default, counts as healthy.
 HEALTHCHECK --interval=10s --timeout=6s --start-period=10s \
   CMD ["/usr/bin/piko", "health", "--optional"]
 ENTRYPOINT ["/usr/bin/piko"]

@@ -4,7 +4,7 @@
   </RegistrationInfo>
   <Triggers>
     <BootTrigger />
-    <!-- Starts an agent that has ended, every minute and without end. -->
+    <!-- Fires every minute, indefinitely, to restart the agent if it has exited. -->
     <TimeTrigger>
       <StartBoundary>2020-01-01T00:00:00</StartBoundary>
       <Repetition>
@@ -18,7 +18,7 @@
     </Principal>
   </Principals>
   <Settings>
-    <!-- By default a task is ended after 72 hours, and on battery, and has a low priority. -->
+    <!-- By default, a task has low priority and is stopped after 72 hours or on battery power. -->
     <ExecutionTimeLimit>PT0S</ExecutionTimeLimit>
     <DisallowStartIfOnBatteries>false</DisallowStartIfOnBatteries>
     <StopIfGoingOnBatteries>false</StopIfGoingOnBatteries>

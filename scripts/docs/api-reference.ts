@@ -9,7 +9,7 @@ const SCOPES: Readonly<Record<Scope, string>> = {
   write: 'write',
 }
 
-/** The operations of the API with their parameters, and each document that they return. */
+/** Renders the API reference: every operation with its parameters, and every body schema. */
 export function apiReference(): string {
   const documents = new Map<string, JsonSchema>()
   for (const { response, body } of OPERATIONS) {
@@ -19,7 +19,7 @@ export function apiReference(): string {
     '# API',
     '',
     ...tableOf(
-      ['request', 'does', 'scope'],
+      ['request', 'description', 'scope'],
       OPERATIONS.map(({ id, method, path, summary, scope }) => [
         `[${method} ${path}](#${id.toLowerCase()})`,
         summary,
@@ -54,7 +54,7 @@ function parametersPart(members: Members): string[] {
     typeText(json),
     withDefault(json),
   ])
-  return rows.length === 0 ? [] : [...tableOf(['parameter', 'type', 'meaning'], rows), '']
+  return rows.length === 0 ? [] : [...tableOf(['parameter', 'type', 'description'], rows), '']
 }
 
 function withDefault({ description = '', default: initial }: JsonSchema): string {
@@ -68,16 +68,16 @@ function documentPart([title, schema]: readonly [string, JsonSchema]): string[] 
     '',
     schema.description ?? '',
     '',
-    ...tableOf(['member', 'type', 'meaning'], rows),
+    ...tableOf(['property', 'type', 'description'], rows),
     '',
   ]
 }
 
-/** A row for each member: those of nested objects without a title follow with their path. */
+/** Yields a table row per property. Untitled nested objects are flattened into dotted paths. */
 function* membersOf(schema: JsonSchema, prefix: string): Generator<string[]> {
   const { properties = {}, required = [] } = schema
   for (const [name, member] of Object.entries(properties)) {
-    const mark = required.includes(name) ? '' : '; may be missing'
+    const mark = required.includes(name) ? '' : '; optional'
     yield [`\`${prefix}${name}\``, typeText(member) + mark, member.description ?? '']
     if (member.title === undefined) yield* membersOf(member, `${prefix}${name}.`)
     const { items } = member
@@ -87,7 +87,7 @@ function* membersOf(schema: JsonSchema, prefix: string): Generator<string[]> {
   }
 }
 
-/** Adds the documents with a title in `schema`. */
+/** Recursively adds every titled schema in `schema` to `documents`. */
 function collect(schema: JsonSchema, documents: Map<string, JsonSchema>): void {
   const { title, properties = {}, items, additionalProperties } = schema
   if (title !== undefined) documents.set(title, schema)
@@ -96,20 +96,14 @@ function collect(schema: JsonSchema, documents: Map<string, JsonSchema>): void {
   if (typeof additionalProperties === 'object') collect(additionalProperties, documents)
 }
 
-const TYPES: Readonly<Record<string, string>> = {
-  string: 'text',
-  boolean: 'true or false',
-  integer: 'whole number',
-}
-
 function typeText(schema: JsonSchema): string {
   const { title, type = 'any', enum: words, format, items, additionalProperties } = schema
   if (title !== undefined) return `[${title}](#${title.toLowerCase()})`
   if (words !== undefined) return words.map((word) => `\`${word}\``).join(', ')
   if (format === 'date-time') return 'time'
-  if (items !== undefined) return `list of ${typeText(items)}`
-  if (typeof additionalProperties === 'object') return `object of ${typeText(additionalProperties)}`
-  return TYPES[type] ?? type
+  if (items !== undefined) return `array of ${typeText(items)}`
+  if (typeof additionalProperties === 'object') return `map of ${typeText(additionalProperties)}`
+  return type
 }
 
 function tableOf(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {

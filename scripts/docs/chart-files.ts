@@ -7,7 +7,7 @@ import type { Section } from '../../src/config/schema/section.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { withFileForms } from './file-forms.ts'
 
-/** A Helm chart of this project, and the settings that its `config` takes. */
+/** One of Piko's Helm charts, with the settings schema for its `config` value. */
 interface Chart {
   readonly name: string
   readonly config: Section
@@ -23,7 +23,7 @@ export const CHARTS: readonly Chart[] = [
 
 type Json = Readonly<Record<string, unknown>>
 
-/** Values whose keys Kubernetes defines: any key is allowed. */
+/** Matches values whose keys are defined by Kubernetes, for which the schema allows any key. */
 const OPEN = /(resources|Probe|annotations|Annotations|labels|Labels|nodeSelector|affinity)$/
 
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
@@ -32,7 +32,7 @@ const CHOICES: Readonly<Record<string, readonly string[]>> = {
   type: ['ClusterIP', 'NodePort', 'LoadBalancer'],
 }
 
-/** The generated files of the charts, by path. */
+/** Generates each chart's values.schema.json and README, keyed by path. */
 export function chartFiles(): ReadonlyMap<string, string> {
   return new Map(
     CHARTS.flatMap((chart) => {
@@ -46,10 +46,10 @@ export function chartFiles(): ReadonlyMap<string, string> {
   )
 }
 
-/** A strict schema: a misspelt value is an error when the chart is rendered. */
+/** Builds a strict values schema, so that a misspelt value fails when the chart is rendered. */
 function valuesSchema({ config }: Chart, values: Json): string {
   const { $schema: _, ...settings } = jsonSchema(config, '')
-  // The chart sets some of the required settings.
+  // The chart itself provides some of the required settings.
   delete (settings as { required?: unknown }).required
   const schema = schemaOf('', values) as { properties: Record<string, unknown> }
   const properties = {
@@ -79,7 +79,7 @@ function objectSchema(name: string, value: Json): Json {
   return { type: 'object', additionalProperties: false, properties }
 }
 
-/** The README of a chart: a table of all values, from the comments that begin with `# --`. */
+/** Renders a chart's README: a table of all values, built from the `# --` comments. */
 function readme({ name, reference }: Chart, values: string): string {
   const about = /^description: (.*)$/m.exec(readFileSync(join(FOLDER, name, 'Chart.yaml'), 'utf8'))
   const rows = valueRows(values).map(
@@ -90,10 +90,11 @@ function readme({ name, reference }: Chart, values: string): string {
     '',
     about?.[1] ?? '',
     '',
-    `How to use it: [Kubernetes](../../../docs/manage/kubernetes.md). Settings below \`config\`:`,
+    'For usage, see [Kubernetes](../../../docs/manage/kubernetes.md). For the settings under ' +
+      '\`config\`, see the',
     `[reference](../../../docs/reference/${reference}).`,
     '',
-    '| value | default | |',
+    '| value | default | description |',
     '|---|---|---|',
     ...rows,
     '',

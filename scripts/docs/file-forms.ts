@@ -6,8 +6,9 @@ const BOOLEAN_WORDS = ['true', 'yes', 'on', '1', 't', 'false', 'no', 'off', '0',
 const SCALARS = ['string', 'number', 'boolean']
 
 /**
- * Widens the schema of settings to all that a file takes, where each value is read as text: numbers
- * in quotes, `yes`, any case, a list as `a,b`, null for the default, and `${VARIABLE}`.
+ * Widens a settings schema to every form that a config file accepts, where each value is parsed
+ * from a string: quoted numbers, `yes`, any letter case, lists as `a,b`, null for the default, and
+ * `${VARIABLE}`.
  */
 export function withFileForms(schema: JsonSchema): JsonSchema {
   const { anyOf, properties, items, type } = schema as {
@@ -29,7 +30,10 @@ export function withFileForms(schema: JsonSchema): JsonSchema {
   return { ...schema, type: union(types, single), items: withFileForms(items) }
 }
 
-/** `pattern` applies to strings only, and `minimum` to numbers only. */
+/**
+ * Widens a scalar's schema. In JSON Schema, `pattern` constrains only strings and `minimum` only
+ * numbers, so one schema can have both.
+ */
 function scalarForms(schema: JsonSchema, types: readonly string[]): JsonSchema {
   const { enum: choices, const: only, ...rest } = schema
   const words = only === undefined ? (choices as unknown[] | undefined) : [only]
@@ -46,7 +50,7 @@ function scalarForms(schema: JsonSchema, types: readonly string[]): JsonSchema {
   const isNumber = types.includes('integer') || types.includes('number')
   if (typeof pattern === 'string') {
     const widened = forms([...types, 'integer'], `${pattern}|^$`)
-    // Of numbers a duration takes only 0.
+    // The only bare number that is a valid duration is 0.
     return isNumber ? widened : { ...widened, minimum: 0, maximum: 0 }
   }
   if (types.includes('string')) return { ...rest, type: union(SCALARS) }
@@ -62,7 +66,7 @@ function union(...lists: readonly (readonly string[])[]): string[] {
   return [...new Set([...lists.flat(), 'null'])]
 }
 
-/** Patterns of JSON Schema have no flags. */
+/** Builds a case-insensitive pattern by hand, since JSON Schema patterns have no flags. */
 function anyCase(words: readonly string[]): string {
   const either = (letter: string): string => `[${letter.toLowerCase()}${letter.toUpperCase()}]`
   return `^(${words.map((word) => word.replaceAll(/[a-z]/gi, either)).join('|')})$`

@@ -4,8 +4,8 @@ import { monitoringFiles } from './monitoring-files.ts'
 import { referenceFiles } from './reference-files.ts'
 import { sdkDocuments } from './sdk-documents.ts'
 
-// Writes the generated pages of docs/reference from the settings of the programs, the dashboards of
-// Grafana, the generated files of the Helm charts, and the documents of the API for the SDK.
+// Writes all generated files: the docs/reference pages, the Grafana dashboards, the Helm charts'
+// READMEs and schemas, and the SDK's API types.
 for (const [name, content] of referenceFiles()) {
   writeFileSync(new URL(`../../docs/reference/${name}`, import.meta.url), content)
 }

@@ -7,7 +7,7 @@ const FOLDER = 'deploy/monitoring'
 
 export const DASHBOARDS = { overview, nodes, agents } as const
 
-/** What each chart contains of the monitoring; its files are copies, since Helm reads no others. */
+/** The dashboards that each chart ships. They are copied, as Helm reads only files in the chart. */
 const CHARTS = {
   piko: ['overview', 'nodes'],
   'piko-agent': ['agents'],
@@ -17,7 +17,7 @@ export const ALERT_FILES: readonly string[] = Object.keys(CHARTS).map(
   (chart) => `${FOLDER}/alerts/${chart}.yaml`,
 )
 
-/** The generated files of the dashboards, and their copies in the charts, by path. */
+/** Generates the dashboard JSON files and the charts' copies of dashboards and alerts, by path. */
 export function monitoringFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
   for (const [name, dashboard] of Object.entries(DASHBOARDS)) {

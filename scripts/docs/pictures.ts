@@ -6,13 +6,13 @@ import { chromium, type Browser } from 'playwright-core'
 import { Demo } from '../../examples/demo/demo.ts'
 import { startSampleFleet } from './sample-fleet.ts'
 
-// Takes the pictures of the dashboard for the documentation, from the demo and a small fleet:
+// Takes the dashboard screenshots for the documentation, using the demo and a small agent fleet:
 //
 //     npm run bundle && npm run docs:pictures
 //
-// It needs Chromium and the font Inter (apt-get install chromium fonts-inter).
+// Requires Chromium and the Inter font (apt-get install chromium fonts-inter).
 
-/** So that the charts have something to show. */
+/** How long to generate traffic first, so that the charts have data. */
 const TRAFFIC_MS = 240_000
 
 const SIZE = { width: 1_280, height: 800 }
@@ -24,7 +24,7 @@ const PAGES = {
   requests: 'requests',
 } as const
 
-/** Chromium takes the font of the system, which differs between machines. */
+/** Pins the font to Inter. Chromium otherwise uses the system font, which varies by machine. */
 const FONTS = `<?xml version="1.0"?><!DOCTYPE fontconfig SYSTEM "fonts.dtd"><fontconfig>
 <include>/etc/fonts/fonts.conf</include>
 ${['system-ui', 'sans', 'sans-serif']
@@ -73,7 +73,7 @@ async function takePictures(
   const page = await context.newPage()
   for (const [name, path] of Object.entries(pages)) {
     await page.goto(`http://localhost:${port}/ui/#/${path}`)
-    // Long enough for the live requests to fill the page.
+    // Wait long enough for live requests to fill the page.
     await setTimeout(name === 'requests' ? 8_000 : 2_000)
     await page.screenshot({ path: `assets/images/dashboard-${name}-${colorScheme}.png` })
   }

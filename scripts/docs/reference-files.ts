@@ -20,7 +20,7 @@ interface Page {
   readonly title: string
   readonly about: string
   readonly root: Section
-  /** Whether the program has configuration files, so that editors need a schema. */
+  /** Whether the command reads a config file, and so gets a JSON Schema for editors. */
   readonly hasSchema: boolean
 }
 
@@ -29,11 +29,11 @@ const PAGES: readonly Page[] = [
     name: 'server',
     title: 'piko server',
     about:
-      'Every setting of a node, for the file that `--config.path` names and as flags. An editor ' +
-      'that knows [server.schema.json](server.schema.json) checks the file while you write. A ' +
-      'setting that reloads takes effect from a changed file without a restart; one that reloads ' +
-      'with workers does so in a node that has ' +
-      '[several](workers.md#reloading).',
+      'All node settings. Set them as flags or in the file given by `--config.path`. Editors ' +
+        'can validate the file against [server.schema.json](server.schema.json). A setting ' +
+        'marked "Reloads" takes effect without a restart when the file changes. One marked ' +
+        '"Reloads with workers" does so only on a node with [multiple ' +
+        'workers](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },
@@ -41,17 +41,17 @@ const PAGES: readonly Page[] = [
     name: 'agent',
     title: 'piko agent start',
     about:
-      'Every setting of an agent, for the file that `--config.path` names and as flags. ' +
-      'An editor that knows [agent.schema.json](agent.schema.json) checks the file while you ' +
-      'write. A setting that reloads takes effect from a changed file without a ' +
-      'restart. An agent for a single endpoint needs no file: [piko agent http](agent-http.md).',
+      'All agent settings. Set them as flags or in the file given by `--config.path`. ' +
+        'Editors can validate the file against [agent.schema.json](agent.schema.json). A ' +
+        'setting marked "Reloads" takes effect without a restart when the file changes. For a ' +
+        'single endpoint, [piko agent http](agent-http.md) needs no file.',
     root: agentConfig,
     hasSchema: true,
   },
   {
     name: 'agent-http',
     title: 'piko agent http',
-    about: 'Every setting of an agent for one endpoint, which the arguments name.',
+    about: 'All settings of an agent that serves a single HTTP endpoint, given as arguments.',
     root: agentHttpConfig,
     hasSchema: false,
   },
@@ -59,15 +59,15 @@ const PAGES: readonly Page[] = [
     name: 'agent-tcp',
     title: 'piko agent tcp',
     about:
-      'Every setting of an agent for one TCP endpoint, which the arguments name. ' +
-      '`piko agent tls` has the same settings.',
+      'All settings of an agent that serves a single TCP endpoint, given as arguments. `piko ' +
+        'agent tls` has the same settings.',
     root: agentTcpConfig,
     hasSchema: false,
   },
   {
     name: 'agent-network',
     title: 'piko agent network',
-    about: 'Every setting of an agent for [a network](networks.md).',
+    about: 'All settings of an agent that serves [a network](networks.md).',
     root: agentNetworkConfig,
     hasSchema: false,
   },
@@ -75,9 +75,10 @@ const PAGES: readonly Page[] = [
     name: 'forward',
     title: 'piko forward start',
     about:
-      'Every setting of a forward, for the file that `--config.path` names and as flags. An ' +
-      'editor that knows [forward.schema.json](forward.schema.json) checks the file while you ' +
-      'write. A single port needs no file: [piko forward tcp](forward-tcp.md).',
+      'All `piko forward` settings. Set them as flags or in the file given by ' +
+        '`--config.path`. Editors can validate the file against ' +
+        '[forward.schema.json](forward.schema.json). For a single port, [piko forward ' +
+        'tcp](forward-tcp.md) needs no file.',
     root: forwardConfig,
     hasSchema: true,
   },
@@ -85,28 +86,28 @@ const PAGES: readonly Page[] = [
     name: 'forward-tcp',
     title: 'piko forward tcp',
     about:
-      'Every setting of a forward with one port, which the arguments name. `piko forward socks` ' +
-      'has all but `target`, and `piko forward stdio` all but `log`.',
+      'All settings for forwarding a single port, given as arguments. `piko forward socks` ' +
+        'has the same settings except `target`, and `piko forward stdio` the same except `log`.',
     root: forwardTcpConfig,
     hasSchema: false,
   },
 ]
 
 const SDK_ABOUT =
-  "Every export of `import … from 'piko'`. How to use it: [the SDK](../manage/sdk.md)."
+  "All exports of `import … from 'piko'`. For usage, see [the SDK guide](../manage/sdk.md)."
 
 const SDK_ADMIN_ABOUT =
-  "Every export of `import … from 'piko/admin'`, for programs that operate Piko. How to use it: " +
-  '[the SDK](../manage/sdk.md#operate-piko).'
+  "All exports of `import … from 'piko/admin'`, for programs that manage Piko. For usage, " +
+    'see [the SDK guide](../manage/sdk.md#operate-piko).'
 
 const API_ABOUT =
-  'Every operation of the admin port below `/api/v1`, for programs also as an OpenAPI document: ' +
-  '[openapi.json](openapi.json). How to use it: [the API](../manage/api.md).'
+  'All admin API operations under `/api/v1`, also available as an OpenAPI document: ' +
+    '[openapi.json](openapi.json). For usage, see [the API guide](../manage/api.md).'
 
 const PROBLEMS_ABOUT =
-  'The codes of what a node reports as wrong. Where problems show, and what to do: ' +
-  '[troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
-  `${OF_CODE_MAX} problems of each code, and counts the rest in one more entry.`
+  'The problem codes that a node can report. For where problems appear and how to fix them, ' +
+    'see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
+    `${OF_CODE_MAX} problems per code and counts the rest in one extra entry.`
 
 function problemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(
@@ -115,7 +116,7 @@ function problemReference(): string {
   return ['# Problems', '', '| code | meaning |', '|---|---|', ...rows, ''].join('\n')
 }
 
-/** The generated files of docs/reference: the text of each by its name. */
+/** Generates the files in docs/reference, keyed by file name. */
 export function referenceFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
   for (const { name, title, about, root, hasSchema } of PAGES) {
@@ -134,9 +135,9 @@ export function referenceFiles(): ReadonlyMap<string, string> {
   return files
 }
 
-/** Inserts below the title a description of the page, and the source that it is generated from. */
-function withIntroduction(page: string, about: string, source = 'sections in src'): string {
+/** Inserts an introduction and a "generated from" comment below the page's title. */
+function withIntroduction(page: string, about: string, source = 'settings in src'): string {
   const [title, ...rest] = page.split('\n')
-  const origin = `<!-- Written by \`npm run docs\` from the ${source}. -->`
+  const origin = `<!-- Generated by \`npm run docs\` from the ${source}. -->`
   return [title, '', about, '', origin, ...rest].join('\n')
 }

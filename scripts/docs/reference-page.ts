@@ -1,7 +1,7 @@
 import { childrenOf, type Leaf, leavesOf, type Section } from '../../src/config/schema/section.ts'
 import { defaultText } from '../../src/config/describe/value-text.ts'
 
-/** The reference page of all settings below `root`, in Markdown. */
+/** Renders the Markdown reference page for all settings under `root`. */
 export function referencePage(root: Section, title: string): string {
   const leaves = [...leavesOf(root)]
   const general = leaves.filter(({ path }) => path.length === 1)
@@ -24,7 +24,7 @@ function chapter(
   return [...head, ...(help === undefined ? [] : [help]), table(leaves), ...itemChapters(leaves)]
 }
 
-/** A table of the settings of an item, for each list of sections. */
+/** Renders a subsection for each list of sections, with a table of the settings of one item. */
 function itemChapters(leaves: readonly Leaf[]): string[] {
   return leaves.flatMap(({ path, setting }) => {
     if (setting.node !== 'items') return []
@@ -65,8 +65,8 @@ function description({ setting, reload }: Leaf): string {
   const { help, required, deprecated, variable, ifEmpty, aliases = [] } = setting.options
   const remarks = [
     ...(required === true ? ['Required.'] : []),
-    ...(ifEmpty === 'deliberate' ? ['Not blank.'] : []),
-    ...(ifEmpty === 'refused' && required !== true ? ['Not empty.'] : []),
+    ...(ifEmpty === 'deliberate' ? ['Must not be blank.'] : []),
+    ...(ifEmpty === 'refused' && required !== true ? ['Must not be empty.'] : []),
     ...(variable === undefined ? [] : [`Environment variable: ${code(variable)}.`]),
     ...(reload === true ? ['Reloads.'] : []),
     ...(reload === 'workers' ? ['Reloads with workers.'] : []),

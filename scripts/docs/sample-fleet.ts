@@ -4,7 +4,7 @@ import { PIKO } from '../../examples/demo/piko-program.ts'
 import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
 import { enroll, listen } from '../../src/sdk/index.ts'
 
-/** The agents in the picture: their names, their sites, and what becomes of them. */
+/** The agents in the screenshot: name, site and final state. */
 const AGENTS = [
   ['gateway-acme', 'acme', 'online'],
   ['gateway-globex', 'globex', 'online'],
@@ -17,7 +17,7 @@ const AGENTS = [
   ['pump-24', 'harbor', 'online'],
 ] as const
 
-/** Starts a node with enrolled agents in every state. It ends with this process. */
+/** Starts a node with enrolled agents in every state. The node exits with this process. */
 export async function startSampleFleet(folder: string): Promise<{ adminPort: number }> {
   const flags = [
     ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),

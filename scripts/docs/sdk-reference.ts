@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs'
 import { transpileDeclaration } from 'typescript'
 import { PIKO_ERRORS } from '../../src/sdk/connect/piko-error.ts'
 
-/** The files with the exports of the SDK, by what programs import. */
+/** The SDK's entry points, keyed by import specifier. */
 const ENTRIES = {
   piko: new URL('../../src/sdk/index.ts', import.meta.url),
   'piko/admin': new URL('../../src/sdk/admin/index.ts', import.meta.url),
 } as const
 
-/** A declaration, with the comment before it, up to the next declaration. */
+/** Matches an exported declaration and its doc comment, up to the next declaration. */
 const DECLARATION = new RegExp(
   String.raw`(?:/\*\*((?:(?!\*/)[^])*)\*/\n)?` +
     String.raw`export (?:declare )?(?:class|function|interface|type|const) (\w+)[^]*?` +
@@ -16,7 +16,7 @@ const DECLARATION = new RegExp(
   'gm',
 )
 
-/** Every export of an entry with its comment and its types, as a page. */
+/** Renders a Markdown page with the doc comment and type of every export of an entry point. */
 export function sdkReference(title: string, entry: keyof typeof ENTRIES): string {
   const sections = [...exportsOf(ENTRIES[entry])].map(({ name, file }) => {
     if (name === 'PIKO_ERRORS') return errorTable()
@@ -26,7 +26,7 @@ export function sdkReference(title: string, entry: keyof typeof ENTRIES): string
   return [`# ${title}`, '', ...sections].join('\n')
 }
 
-/** The names that a module re-exports, with the files that they come from. */
+/** Yields each name that a module re-exports, with the file that declares it. */
 function* exportsOf(entry: URL): Generator<{ name: string; file: URL }> {
   const source = readFileSync(entry, 'utf8')
   for (const [, names = '', path = ''] of source.matchAll(/{([^}]*)} from '([^']+)'/g)) {
@@ -49,7 +49,7 @@ function declarationOf(name: string, file: URL): { comment: string; code: string
   throw new Error(`${name} is not declared in ${file.pathname}`)
 }
 
-/** A comment as Markdown: indented lines are code in both. */
+/** Converts a doc comment to Markdown. Indented lines are code blocks in both. */
 function prose(comment: string): string {
   return comment
     .split('\n')

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { outputOf, sourceDate } from './tools.ts'
 
-/** Options of GNU tar with which the same files give the same bytes. */
+/** Returns the GNU tar flags that make an archive reproducible. */
 function stableTar(): string[] {
   return [
     '--sort=name',
@@ -17,19 +17,19 @@ function stableTar(): string[] {
   ]
 }
 
-/** Writes a tar archive of the named entries of a folder. */
+/** Writes a tar archive of the named entries in a directory. */
 export function writeTar(file: string, folder: string, names: readonly string[]): void {
   rmSync(file, { force: true })
   outputOf('tar', [...stableTar(), '-cf', resolve(file), '-C', folder, ...names])
 }
 
-/** Writes a tar archive that is compressed with gzip. */
+/** Writes a gzipped tar archive of the named entries in a directory. */
 export function writeTarGz(file: string, folder: string, names: readonly string[]): void {
   writeTar(file, folder, names)
   writeFileSync(file, gzipSync(readFileSync(file), { level: 9 }))
 }
 
-/** Writes a zip archive of the named entries of a folder. */
+/** Writes a zip archive of the named entries in a directory. */
 export function writeZip(file: string, folder: string, names: readonly string[]): void {
   rmSync(file, { force: true })
   outputOf('touch', ['-d', `@${sourceDate()}`, ...names], folder)

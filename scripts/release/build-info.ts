@@ -1,7 +1,7 @@
 import { buildCommit } from '../build-commit.ts'
 import { sourceDate } from './tools.ts'
 
-/** The commit and the time that every artefact contains. */
+/** Returns the commit and timestamp that are embedded in every artefact. */
 export function buildInfo(): { readonly commit: string; readonly created: string } {
   return {
     commit: buildCommit() ?? '',

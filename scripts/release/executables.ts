@@ -7,14 +7,14 @@ import { withoutSignature } from './mach-o-signature.ts'
 import { hostBuild, nodeBinary, type NodeBuild, type Target, TARGETS } from './node-builds.ts'
 import { hasTool, need, outputOf, run } from './tools.ts'
 
-/** The marker in Node's binary that tells whether a program was injected. */
+/** The sentinel in the Node binary that records whether a program has been injected. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
 const PACK_WITH = ['LICENSE', 'CHANGELOG.md'] as const
 
 /**
- * Builds single executables for six platforms on a Linux machine: Node with the bundle injected
- * (Node's SEA). They have no snapshot and no code cache: those can only be made on the platform
- * itself.
+ * Builds standalone executables for six platforms on a Linux host, by injecting the bundle into
+ * Node (single executable applications, SEA). They have no V8 snapshot or code cache, because those
+ * can only be generated on the target platform.
  */
 export async function buildExecutables(
   version: string,
@@ -28,7 +28,7 @@ export async function buildExecutables(
   for (const target of targets) {
     const host = hostBuild(target.version)
     const blob = makeBlob(host, bundle, work)
-    // Node's licence is the same on all platforms, but the packages for Windows do not contain it.
+    // Node's licence is the same on all platforms, but the Windows packages don't include it.
     const licences = allLicences(bundled, host)
     files.push(await pack(target, { version, blob, licences, work, out }))
   }
@@ -36,13 +36,13 @@ export async function buildExecutables(
 }
 
 /**
- * Converts the bundle into the blob that is injected into Node's binary. Only the version of Node
- * that wrote a blob is sure to read it.
+ * Converts the bundle into the SEA blob that is injected into the Node binary. A blob is only
+ * guaranteed to work with the Node version that generated it.
  */
 function makeBlob(host: NodeBuild, bundle: string, work: string): string {
   mkdirSync(work, { recursive: true })
   const config = join(work, 'sea.json')
-  // Node writes this path into the blob, so it must not depend on the build folder.
+  // Node embeds this path in the blob, so it must not depend on the build directory.
   copyFileSync(bundle, join(work, 'piko.cjs'))
   const settings = {
     main: 'piko.cjs',
@@ -59,7 +59,7 @@ function makeBlob(host: NodeBuild, bundle: string, work: string): string {
 interface PackOptions {
   readonly version: string
   readonly blob: string
-  /** The licences of Node and of the packages in the bundle. */
+  /** The licence texts of Node and the bundled packages. */
   readonly licences: string
   readonly work: string
   readonly out: string
@@ -78,7 +78,7 @@ async function pack(
   copyFileSync(nodeBinary(target), executable)
   chmodSync(executable, 0o755)
   if (os === 'linux') run(stripOf(arch), [executable])
-  // Node's instructions: remove the signature, inject, and sign on a Mac.
+  // As Node's SEA docs describe: remove the signature, inject, and then sign on a Mac.
   if (os === 'darwin') writeFileSync(executable, withoutSignature(readFileSync(executable)))
   await inject(executable, blob, os)
   for (const file of PACK_WITH) copyFileSync(file, join(folder, file))
@@ -106,7 +106,7 @@ async function inject(executable: string, blob: string, os: Target['os']): Promi
   })
 }
 
-/** The command that strips binaries of an architecture. */
+/** Returns the `strip` command for binaries of an architecture. */
 export function stripOf(arch: Target['arch']): string {
   const own = process.arch === arch
   const name = `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu-strip`

@@ -16,7 +16,7 @@ import { type Architecture, IMAGE_BUILDS, nodeBinary } from './node-builds.ts'
 import { OciLayout, placeFile } from './oci-image.ts'
 import { need, outputOf, run } from './tools.ts'
 
-/** The Debian packages whose libraries and data Node needs. Their programs are removed. */
+/** The Debian packages with the libraries and data that Node needs. Their binaries are removed. */
 const PACKAGES = [
   'base-files',
   'netbase',
@@ -31,7 +31,7 @@ const SUITE = 'bookworm'
 const MIRROR = 'http://deb.debian.org/debian'
 const DEBIAN_ARCH = { x64: 'amd64', arm64: 'arm64' } as const
 
-/** Folders that Node does not need; the image has no shell and no other programs. */
+/** Directories that Node doesn't need. The image has no shell or other programs. */
 const UNUSED = [
   'usr/share/man',
   'usr/share/locale',
@@ -53,9 +53,9 @@ const UNUSED = [
 const UID = 65_532
 
 /**
- * Builds the image from Debian's libraries, Node from npm's registry, and the bundle. Its files are
- * in the same places as in the image of deploy/docker/Dockerfile, which needs a container registry.
- * Returns one file for each architecture; for several architectures it also writes an index.
+ * Builds the container image from Debian's libraries, a Node binary from npm, and the bundle. The
+ * file layout matches deploy/docker/Dockerfile, but no container registry is needed. Returns one
+ * archive per architecture. With several architectures, it also writes a multi-arch index.
  */
 export function buildImage(options: {
   readonly version: string
@@ -77,7 +77,7 @@ export function buildImage(options: {
     const facts = { architecture, config: imageConfig(version) }
     const names = ['piko', 'pico']
     const tags = names.flatMap((name) => [`${name}:latest`, `${name}:${version}`])
-    // A file for each architecture, because `docker load` gives a tag to one image only.
+    // Write one archive per architecture, because `docker load` assigns a tag to only one image.
     const single = new OciLayout(join(work, `layout-${arch}`))
     single.add(root, { ...facts, tags })
     files.push(join(out, `piko_${version}_linux_${architecture}_image.tar`))
@@ -111,7 +111,7 @@ function makeRoot(root: string, arch: Architecture): void {
   for (const path of UNUSED) rmSync(join(root, path), { recursive: true, force: true })
   removeDocuments(join(root, 'usr/share/doc'))
   removePrograms(root)
-  // Vulnerability scanners read the packages and their versions from this file.
+  // Vulnerability scanners read the installed packages and their versions from this file.
   mkdirSync(join(root, 'var/lib/dpkg'), { recursive: true })
   writeFileSync(join(root, 'var/lib/dpkg/status'), versions)
   writeFileSync(
@@ -119,12 +119,12 @@ function makeRoot(root: string, arch: Architecture): void {
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
   )
   writeFileSync(join(root, 'etc/group'), `root:x:0:\npiko:x:${UID}:\n`)
-  // For state_dir. A new volume gets the mode of this folder, whichever user runs the node.
+  // The state_dir. A new volume inherits this mode, so the node can write to it as any user.
   mkdirSync(join(root, 'var/lib/piko'))
   chmodSync(join(root, 'var/lib/piko'), 0o1777)
 }
 
-/** The entries of the installed packages in the format of dpkg's status file. */
+/** Returns the list of installed packages in dpkg's status file format. */
 function packageVersions(root: string): string {
   const status = readFileSync(join(root, 'var/lib/dpkg/status'), 'utf8')
   if (status.trim() !== '') return status
@@ -132,7 +132,7 @@ function packageVersions(root: string): string {
   return existsSync(available) ? readFileSync(available, 'utf8') : ''
 }
 
-/** Removes the documentation of the packages, except for their licences. */
+/** Removes package documentation, except for licences. */
 function removeDocuments(folder: string): void {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     if (!entry.isDirectory()) continue
@@ -142,7 +142,7 @@ function removeDocuments(folder: string): void {
   }
 }
 
-/** Removes all programs, including shells, and the data of the package manager. */
+/** Removes all executables, including shells, and the package manager's data. */
 function removePrograms(root: string): void {
   for (const folder of [
     'usr/bin',
@@ -196,7 +196,7 @@ function imageConfig(version: string): Readonly<Record<string, unknown>> {
       '8003/udp': {},
     },
     Healthcheck: {
-      // During the start period a failed check does not count: slow machines need more time.
+      // Failed checks don't count during the start period, which gives slow machines more time.
       Test: ['CMD', '/usr/bin/piko', 'health', '--optional'],
       Interval: 10e9,
       Timeout: 6e9,
@@ -219,7 +219,7 @@ function labels(facts: { version: string; commit: string; created: string }): ob
     licenses: 'MIT',
     vendor: 'Piko maintainers',
     authors: 'Piko maintainers',
-    // The URL of the sources, which the publishing workflow sets.
+    // The source repository URL, set by the publishing workflow.
     ...(source !== '' && { url: source, source, documentation: `${source}/tree/main/docs` }),
     'ref.name': version,
     'base.name': 'scratch',

@@ -1,16 +1,17 @@
-/** Constants and offsets of <mach-o/loader.h>, for 64 bits in little-endian order. */
+/** Constants and offsets from <mach-o/loader.h>, for 64-bit little-endian files. */
 const MAGIC = 0xfe_ed_fa_cf
 const HEADER = { commandCount: 16, commandBytes: 20, end: 32 }
 const SYMTAB = { type: 0x2, stringsAt: 16, stringBytes: 20 }
 const SEGMENT = { type: 0x19, name: 8, fileAt: 40, fileBytes: 48 }
 const SIGNATURE = { type: 0x1d, dataAt: 8, dataBytes: 12 }
 
-/** A signature begins at a multiple of this. */
+/** The code signature starts at a multiple of this many bytes. */
 const ALIGNMENT = 16
 
 /**
- * A macOS executable without its signature, which is what `codesign --remove-signature` makes on a
- * Mac. The signature is a load command, and the end of the segment __LINKEDIT and of the file.
+ * Returns a copy of a macOS executable without its code signature, like
+ * `codesign --remove-signature` on a Mac. The signature consists of a load command and of data at
+ * the end of the __LINKEDIT segment, which is also the end of the file.
  */
 export function withoutSignature(executable: Buffer): Buffer {
   if (executable.readUInt32LE(0) !== MAGIC) throw new Error('not a 64-bit Mach-O file')
@@ -21,7 +22,7 @@ export function withoutSignature(executable: Buffer): Buffer {
   const dataAt = signature.readUInt32LE(SIGNATURE.dataAt)
   const linkEdit = commands.find(isLinkEdit)
   const isLast = dataAt + signature.readUInt32LE(SIGNATURE.dataBytes) === file.length
-  if (linkEdit === undefined || !isLast) throw new Error('the signature does not end __LINKEDIT')
+  if (linkEdit === undefined || !isLast) throw new Error('the signature is not at the end of __LINKEDIT')
   const end = endWithoutPadding(commands, dataAt)
   const fileBytes = BigInt(end) - linkEdit.readBigUInt64LE(SEGMENT.fileAt)
   linkEdit.writeBigUInt64LE(fileBytes, SEGMENT.fileBytes)
@@ -32,7 +33,7 @@ export function withoutSignature(executable: Buffer): Buffer {
   return file.subarray(0, end)
 }
 
-/** Views into the file. Each command begins with its type and its length. */
+/** Returns the load commands as views into the file. Each starts with its type and length. */
 function loadCommands(file: Buffer): Buffer[] {
   let at = HEADER.end
   return Array.from({ length: file.readUInt32LE(HEADER.commandCount) }, () => {
@@ -51,7 +52,10 @@ function isLinkEdit(command: Buffer): boolean {
   return typeOf(command) === SEGMENT.type && name.startsWith('__LINKEDIT\0')
 }
 
-/** In a file without a signature the names of the symbols come last. */
+/**
+ * Finds the end of the data before the signature's alignment padding. An unsigned file ends with
+ * the symbol string table.
+ */
 function endWithoutPadding(commands: readonly Buffer[], signatureAt: number): number {
   const symbols = commands.find((command) => typeOf(command) === SYMTAB.type)
   if (symbols === undefined) return signatureAt

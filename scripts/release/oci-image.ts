@@ -4,9 +4,8 @@ import { gzipSync } from 'node:zlib'
 import { sha256, writeTar } from './archive.ts'
 import { sourceDate } from './tools.ts'
 
-/** The metadata of an image. */
 export interface ImageFacts {
-  /** The architecture in OCI's terms: amd64, arm64. */
+  /** The OCI architecture name: amd64 or arm64. */
   readonly architecture: string
   readonly config: Readonly<Record<string, unknown>>
   readonly tags: readonly string[]
@@ -21,15 +20,15 @@ interface Blob {
 const MEDIA = 'application/vnd.oci.image'
 
 /**
- * A folder in the OCI image layout, which also contains the manifest that `docker load` reads:
+ * A directory in the OCI image layout, which also contains the manifest that `docker load` reads:
  *
  *     oci-layout   index.json ─▶ [index] ─▶ manifest ─▶ config, layer     in blobs/sha256
  *                  manifest.json ─────────────────────▶ config, layer     for docker load
  *
- * index.json has one entry, because tools take each entry for an image of its own and refuse to
- * choose. With several architectures that entry is an index of their manifests.
+ * index.json has a single entry, because tools treat each entry as a separate image and refuse to
+ * pick one. With several architectures, that entry is an index of their manifests.
  *
- * It is written without a container engine, and the same files give the same bytes.
+ * No container engine is needed to write it, and the output is reproducible.
  */
 export class OciLayout {
   private readonly folder: string
@@ -42,7 +41,7 @@ export class OciLayout {
     mkdirSync(join(folder, 'blobs/sha256'), { recursive: true })
   }
 
-  /** Adds an image with one layer: the files of a root folder. */
+  /** Adds a single-layer image made from the root filesystem at `root`. */
   add(root: string, { architecture, config, tags }: ImageFacts): void {
     const tar = `${this.folder}.layer`
     writeTar(tar, root, ['.'])
@@ -73,7 +72,7 @@ export class OciLayout {
     this.loadable.push({ Config: path(described), RepoTags: tags, Layers: [path(layer)] })
   }
 
-  /** Writes the layout into a tar archive. */
+  /** Writes the layout as a tar archive. */
   write(file: string): void {
     const text = (name: string, value: unknown): void =>
       writeFileSync(join(this.folder, name), JSON.stringify(value))
@@ -98,7 +97,7 @@ export class OciLayout {
   }
 }
 
-/** Copies a file into the root folder of an image and creates its folders. */
+/** Copies a file into an image's root filesystem, creating parent directories. */
 export function placeFile(root: string, path: string, from: string): void {
   const to = join(root, path)
   mkdirSync(join(to, '..'), { recursive: true })

@@ -6,7 +6,7 @@ export interface Component {
   readonly name: string
   readonly version: string
   readonly license: string
-  /** A package URL: pkg:npm/ws@8.23.0 */
+  /** The package URL (purl), such as pkg:npm/ws@8.23.0. */
   readonly purl: string
 }
 
@@ -16,7 +16,7 @@ export interface Contents {
   readonly components: readonly Component[]
 }
 
-/** The packages whose files are in the bundle, by the inputs that esbuild reports. */
+/** Lists the bundled npm packages, given the input files that esbuild reports. */
 export function bundledPackages(inputs: readonly string[]): Component[] {
   return packageFolders(inputs).map((folder) => {
     const about = JSON.parse(readFileSync(`${folder}/package.json`, 'utf8')) as {
@@ -29,7 +29,7 @@ export function bundledPackages(inputs: readonly string[]): Component[] {
   })
 }
 
-/** The folders of the packages that contain these files, sorted. */
+/** Returns the sorted directories of the packages that contain these files. */
 export function packageFolders(inputs: readonly string[]): string[] {
   const folders = new Set(
     inputs.flatMap((path) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
@@ -37,12 +37,12 @@ export function packageFolders(inputs: readonly string[]): string[] {
   return [...folders].sort()
 }
 
-/** Node, which executables and images contain. */
+/** Returns the component for the Node runtime, which executables and images include. */
 export function nodeComponent(version: string): Component {
   return { name: 'node', version, license: 'MIT', purl: `pkg:generic/node@${version}` }
 }
 
-/** https://cyclonedx.org/docs/1.5/json/ */
+/** Renders a CycloneDX SBOM: https://cyclonedx.org/docs/1.5/json/ */
 export function cycloneDx({ version, created, components }: Contents): string {
   const own = { type: 'application', name: 'piko', version, 'bom-ref': `pkg:npm/piko@${version}` }
   const document = {
@@ -64,7 +64,7 @@ export function cycloneDx({ version, created, components }: Contents): string {
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
-/** https://spdx.github.io/spdx-spec/v2.3/ */
+/** Renders an SPDX SBOM: https://spdx.github.io/spdx-spec/v2.3/ */
 export function spdx({ version, created, components }: Contents): string {
   const all = [
     { name: 'piko', version, license: 'MIT', purl: `pkg:npm/piko@${version}` },
@@ -112,7 +112,7 @@ export function spdx({ version, created, components }: Contents): string {
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
-/** A UUID derived from the contents, so that two builds of a release have the same one. */
+/** Derives a UUID from the contents, so that rebuilding a release gives the same one. */
 function uuidOf(text: string): string {
   const hash = sha256(text)
   const parts = [hash.slice(0, 8), hash.slice(8, 12), `5${hash.slice(13, 16)}`]

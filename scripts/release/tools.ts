@@ -1,18 +1,18 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** A required tool is missing; the message is one line with the command that installs it. */
+/** Thrown when a required tool is missing. The one-line message says how to install it. */
 export class MissingToolError extends Error {
   override readonly name = 'MissingToolError'
 }
 
-/** Runs a program and shows its output. Throws when it fails. */
+/** Runs a program with inherited output. Throws if it fails. */
 export function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): void {
   const all = { ...process.env, ...env }
   execFileSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'], env: all })
 }
 
-/** Runs a program and returns its standard output. Throws when it fails. */
+/** Runs a program and returns its trimmed stdout. Throws if it fails. */
 export function outputOf(program: string, args: readonly string[], cwd = '.'): string {
   const stdio: ('ignore' | 'pipe' | 'inherit')[] = ['ignore', 'pipe', 'inherit']
   return execFileSync(program, args, { encoding: 'utf8', stdio, cwd }).trim()
@@ -32,21 +32,21 @@ export function need(program: string, remedy: string): void {
   if (!hasTool(program)) throw new MissingToolError(`${program} is not installed; ${remedy}`)
 }
 
-/** The version in package.json. */
+/** Reads the version from package.json. */
 export function packageVersion(): string {
   return (JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version
 }
 
 /**
- * The timestamp of all artefacts, in seconds since 1970: the time of the commit, so that the same
- * commit gives the same bytes (https://reproducible-builds.org/specs/source-date-epoch/).
+ * Returns the timestamp for all artefacts, in Unix seconds. It defaults to the commit time, which
+ * keeps builds reproducible (https://reproducible-builds.org/specs/source-date-epoch/).
  */
 export function sourceDate(): string {
   const { SOURCE_DATE_EPOCH } = process.env
   return SOURCE_DATE_EPOCH ?? outputOf('git', ['log', '-1', '--format=%ct'])
 }
 
-/** Runs a script; for a missing tool it prints one line instead of a stack trace. */
+/** Runs a script's main function. A missing tool prints one line instead of a stack trace. */
 export async function runScript(main: () => void | Promise<void>): Promise<void> {
   try {
     await main()

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: piko-agent
-description: Agents that make services of this cluster reachable through Piko.
+description: Piko agents, which expose services in this Kubernetes cluster through Piko.
 type: application
 version: 0.4.0
 appVersion: '0.4.0'

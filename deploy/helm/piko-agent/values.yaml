@@ -1,22 +1,22 @@
-# -- Agents; two, so that rolling them fails no request.
+# -- Number of agents. With two, a rolling update fails no requests.
 replicaCount: 2
 
 image:
-  # -- Where the image is.
+  # -- Image repository.
   repository: piko
-  # -- Its tag; the version of the chart when empty.
+  # -- Image tag. Defaults to the chart's `appVersion`.
   tag: ''
-  # -- When it is pulled.
+  # -- Image pull policy.
   pullPolicy: IfNotPresent
 
-# -- Secrets for the registry.
+# -- Image pull secrets.
 imagePullSecrets: []
-# -- Replaces the name of the chart in names.
+# -- Overrides the chart name in resource names.
 nameOverride: ''
-# -- Replaces all of the names.
+# -- Overrides the full name of all resources.
 fullnameOverride: ''
 
-# -- Settings of the agent, as in docs/reference/agent.md; `listeners` and `connect.url` are needed.
+# -- Agent settings; see docs/reference/agent.md. `listeners` and `connect.url` are required.
 config:
   connect:
     url: http://piko-upstream:8001
@@ -25,31 +25,31 @@ config:
       addr: my-service:80
 
 token:
-  # -- A Secret with the agent's token; it is read again for each connection.
+  # -- Existing Secret with the agent's token. The token is re-read for each connection.
   existingSecret: ''
-  # -- The key of the token in it.
+  # -- Key of the token in the Secret.
   key: token
 
 enrollment:
-  # -- A Secret with a join key, in place of a token. The agents then form a StatefulSet: each enrolls under the name of its pod, and keeps its identity on a volume.
+  # -- Existing Secret with a join key, used instead of a token. The agents then run as a StatefulSet: each enrolls under its pod name and stores its identity on a volume.
   existingSecret: ''
-  # -- The key of the join key in it.
+  # -- Key that holds the join key in the Secret.
   key: join-key
   # -- Size of each volume.
   size: 1Gi
-  # -- Its storage class; the default one when empty.
+  # -- Storage class. Empty uses the cluster's default.
   storageClass: ''
 
-# -- A Secret with certificates, mounted at /etc/piko/secrets: for `config.connect.tls.root_cas` and the like.
+# -- Existing Secret with certificates, mounted at /etc/piko/secrets for settings such as `config.connect.tls.root_cas`.
 existingSecret: ''
 
-# -- Port for health and metrics.
+# -- Port for health checks and metrics.
 port: 5000
 
-# -- Seconds until a pod that is told to stop is killed; `grace_period` and ten more when empty.
+# -- Seconds before a terminating pod is killed. Defaults to `config.grace_period` plus 10 seconds.
 terminationGracePeriodSeconds: null
 
-# -- CPU and memory. The heap takes half of the memory limit.
+# -- CPU and memory requests and limits. The heap limit is half of the memory limit.
 resources:
   requests:
     cpu: 50m
@@ -57,101 +57,101 @@ resources:
   limits:
     memory: 256Mi
 
-# -- When a pod counts as available.
+# -- Readiness probe timing.
 readinessProbe:
   periodSeconds: 2
   failureThreshold: 3
   timeoutSeconds: 2
-# -- When a pod is restarted.
+# -- Liveness probe timing.
 livenessProbe:
   periodSeconds: 10
   failureThreshold: 3
   timeoutSeconds: 5
-# -- How long a pod may take to start.
+# -- Startup probe timing, which limits how long a pod may take to start.
 startupProbe:
   periodSeconds: 2
   failureThreshold: 60
 
 serviceAccount:
-  # -- Make a service account of its own. Its token is never mounted.
+  # -- Create a service account. Its token is never mounted.
   create: true
-  # -- Its name; that of the release when empty.
+  # -- Service account name. Defaults to the release's full name.
   name: ''
-  # -- Its annotations.
+  # -- Service account annotations.
   annotations: {}
 
-# -- Annotations of the pods.
+# -- Pod annotations.
 podAnnotations: {}
-# -- Labels of the pods.
+# -- Pod labels.
 podLabels: {}
-# -- Labels of everything.
+# -- Labels added to all resources.
 commonLabels: {}
-# -- Replaces the security context of the pods, which has user and group 65532. OpenShift assigns its own: `{runAsNonRoot: true}`.
+# -- Replaces the default pod security context, which runs as user and group 65532. On OpenShift, which assigns its own ids, use `{runAsNonRoot: true}`.
 podSecurityContext: {}
-# -- Replaces the security context of the container: read-only, not root, without capabilities.
+# -- Replaces the default container security context: read-only root filesystem, non-root, all capabilities dropped.
 securityContext: {}
 
-# -- Where pods may run.
+# -- Node selector for the pods.
 nodeSelector: {}
-# -- What they tolerate.
+# -- Pod tolerations.
 tolerations: []
-# -- What they are near to, or far from.
+# -- Pod affinity and anti-affinity rules.
 affinity: {}
-# -- Their priority.
+# -- Pod priority class.
 priorityClassName: ''
 topologySpread:
-  # -- Spread pods over hosts.
+  # -- Spread pods across hosts.
   host: true
-  # -- Spread pods over zones.
+  # -- Spread pods across zones.
   zone: false
 
 podDisruptionBudget:
-  # -- At most one pod is taken away at a time.
+  # -- Create a PodDisruptionBudget.
   enabled: true
-  # -- How many at most.
+  # -- Maximum number of pods that can be evicted at a time.
   maxUnavailable: 1
 
 podMonitor:
-  # -- Let the Prometheus operator scrape the pods.
+  # -- Create a PodMonitor for the Prometheus Operator.
   enabled: false
-  # -- Labels that it looks for.
+  # -- PodMonitor labels, to match the operator's selector.
   labels: {}
-  # -- How often.
+  # -- Scrape interval.
   interval: 15s
 
 prometheusRule:
-  # -- Give the alerts about agents to the Prometheus operator.
+  # -- Create a PrometheusRule with the agent alerts.
   enabled: false
-  # -- Labels that it looks for.
+  # -- PrometheusRule labels, to match the operator's selector.
   labels: {}
-  # -- URL of a copy of docs/manage/runbooks, for the links in the alerts.
+  # -- Base URL of a copy of docs/manage/runbooks, used for the alerts' runbook links.
   runbooks: ''
 
 dashboards:
-  # -- Create a ConfigMap for each dashboard about agents, which the sidecar of Grafana loads.
+  # -- Create a ConfigMap for each agent dashboard, for the Grafana sidecar to load.
   enabled: false
-  # -- Labels that it looks for.
+  # -- ConfigMap labels, to match the Grafana sidecar's selector.
   labels: { grafana_dashboard: '1' }
-  # -- Annotations, such as the one that names the folder.
+  # -- ConfigMap annotations, such as the one that sets the Grafana folder.
   annotations: {}
 
-# -- More flags, such as `--config.expand-env`.
+# -- Extra command-line flags, such as `--config.expand-env`.
 extraArgs: []
-# -- More environment variables.
+# -- Extra environment variables.
 extraEnv: []
 # -- Secrets and ConfigMaps whose keys become environment variables.
 envFrom: []
-# -- Hooks of the container. The time of a `preStop` hook counts against `terminationGracePeriodSeconds`.
+# -- Container lifecycle hooks. Time spent in a `preStop` hook counts against `terminationGracePeriodSeconds`.
 lifecycle: {}
-# -- Containers that run before Piko starts.
+# -- Init containers that run before Piko starts.
 initContainers: []
-# -- Name servers, search domains and options of the resolver.
+# -- Pod DNS configuration: name servers, search domains and resolver options.
 dnsConfig: {}
-# -- More entries for /etc/hosts.
+# -- Extra entries for /etc/hosts.
 hostAliases: []
-# -- More volumes.
+# -- Extra volumes.
 extraVolumes: []
-# -- Where these are mounted.
+# -- Extra volume mounts.
 extraVolumeMounts: []
-# -- More objects, as templates.
+# -- Extra Kubernetes objects, rendered as templates.
 extraObjects: []

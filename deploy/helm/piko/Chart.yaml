@@ -1,6 +1,6 @@
 apiVersion: v2
 name: piko
-description: A Piko cluster, through which clients reach services that no network leads to.
+description: A Piko cluster, which routes clients to services that are not publicly reachable.
 type: application
 version: 0.4.0
 appVersion: '0.4.0'

@@ -1,71 +1,71 @@
-# -- Nodes of the cluster. Prefer more of them to `config.workers`: pods spread over machines and fail one by one. Ignored when `autoscaling.enabled`.
+# -- Number of Piko nodes. Prefer more replicas to `config.workers`, because pods spread across machines and fail independently. Ignored if `autoscaling.enabled` is set.
 replicaCount: 3
 
 image:
-  # -- Where the image is.
+  # -- Image repository.
   repository: piko
-  # -- Its tag; the version of the chart when empty.
+  # -- Image tag. Defaults to the chart's `appVersion`.
   tag: ''
-  # -- When it is pulled.
+  # -- Image pull policy.
   pullPolicy: IfNotPresent
 
-# -- Secrets for the registry.
+# -- Image pull secrets.
 imagePullSecrets: []
-# -- Replaces the name of the chart in names.
+# -- Overrides the chart name in resource names.
 nameOverride: ''
-# -- Replaces all of the names.
+# -- Overrides the full name of all resources.
 fullnameOverride: ''
 
-# -- Settings of the node, as in docs/reference/server.md. The chart sets what the cluster needs; what is here wins.
+# -- Node settings; see docs/reference/server.md. The chart sets what a cluster needs, and values here take precedence.
 config: {}
 
 server:
-  # -- Port for clients.
+  # -- Proxy port, for clients.
   proxyPort: 8000
-  # -- Port for agents.
+  # -- Upstream port, for agents.
   upstreamPort: 8001
-  # -- Port for operators.
+  # -- Admin port, for operators.
   adminPort: 8002
-  # -- Port for the other nodes.
+  # -- Gossip port, for other nodes.
   gossipPort: 8003
-  # -- Port for `proxy.redirect_addr`, which the Service for clients offers as port 80; none with 0.
+  # -- Port for `proxy.redirect_addr`, exposed as port 80 of the proxy Service. 0 disables it.
   redirectPort: 0
-  # -- Port for `acme.dns.bind_addr`, which the Service for clients offers as port 53, over UDP and TCP; none with 0.
+  # -- Port for `acme.dns.bind_addr`, exposed as UDP and TCP port 53 of the proxy Service. 0 disables it.
   dnsPort: 0
 
 clusterSecret:
-  # -- Encrypt everything between the nodes.
+  # -- Encrypt all traffic between nodes.
   enabled: true
-  # -- A Secret with the key `cluster-secret`; one is made, and kept, when empty. Argo CD and `helm template` need it: they would make a new one each time.
+  # -- Existing Secret with the key `cluster-secret`. If empty, the chart generates one and keeps it. Required with Argo CD and `helm template`, which would generate a new secret on every render.
   existingSecret: ''
 
-# -- A Secret with keys and certificates, mounted at /etc/piko/secrets: for `config.proxy.auth.hmac_secret_key_file` and the like.
+# -- Existing Secret with keys and certificates, mounted at /etc/piko/secrets for settings such as `config.proxy.auth.hmac_secret_key_file`.
 existingSecret: ''
 
 tls:
-  # -- A TLS Secret, such as cert-manager makes, for the proxy port.
+  # -- TLS Secret for the proxy port, for example from cert-manager.
   proxySecret: ''
-  # -- The same for the upstream port.
+  # -- TLS Secret for the upstream port.
   upstreamSecret: ''
-  # -- The same for the admin port.
+  # -- TLS Secret for the admin port.
   adminSecret: ''
 
 state:
-  # -- Give each node a volume for `state_dir`: tenants made at run time, blocks, revocations and the counts of usage then outlive a stop of all nodes.
+  # -- Give each node a persistent volume for `state_dir`, so that tenants created at run time, blocks, revocations and usage counters survive a full cluster restart.
   enabled: false
-  # -- Size of the volume.
+  # -- Volume size.
   size: 100Mi
-  # -- Its storage class; the default one when empty.
+  # -- Storage class. Empty uses the cluster's default.
   storageClass: ''
-  # -- A Secret whose key `url` is the URL of a PostgreSQL database. It keeps the same, without volumes.
+  # -- Existing Secret with a PostgreSQL URL in the key `url`. The database stores the same state, with no need for volumes.
   urlSecret: ''
 
-# -- Seconds until a pod that is told to stop is killed; `grace_period` and ten more when empty.
+# -- Seconds before a terminating pod is killed. Defaults to `config.grace_period` plus 10 seconds.
 terminationGracePeriodSeconds: null
-# -- Seconds that a new pod is ready before the next one is replaced. Kubernetes before 1.34 does not wait.
+# -- Seconds that a new pod must be ready before the next one is replaced. Kubernetes before 1.34 does not wait.
 minReadySeconds: 5
 
-# -- CPU and memory. The heap takes half of the memory limit.
+# -- CPU and memory requests and limits. The heap limit is half of the memory limit.
 resources:
   requests:
     cpu: 250m
@@ -73,206 +73,206 @@ resources:
   limits:
     memory: 512Mi
 
-# -- When a pod takes requests.
+# -- Readiness probe timing.
 readinessProbe:
   periodSeconds: 2
   failureThreshold: 1
   timeoutSeconds: 2
-# -- When a pod is restarted.
+# -- Liveness probe timing.
 livenessProbe:
   periodSeconds: 10
   failureThreshold: 3
   timeoutSeconds: 5
-# -- How long a pod may take to start.
+# -- Startup probe timing, which limits how long a pod may take to start.
 startupProbe:
   periodSeconds: 2
   failureThreshold: 60
 
 serviceAccount:
-  # -- Make a service account of its own. Its token is never mounted.
+  # -- Create a service account. Its token is never mounted.
   create: true
-  # -- Its name; that of the release when empty.
+  # -- Service account name. Defaults to the release's full name.
   name: ''
-  # -- Its annotations.
+  # -- Service account annotations.
   annotations: {}
 
-# -- Annotations of the pods.
+# -- Pod annotations.
 podAnnotations: {}
-# -- Labels of the pods.
+# -- Pod labels.
 podLabels: {}
-# -- Labels of everything.
+# -- Labels added to all resources.
 commonLabels: {}
 
-# -- Replaces the security context of the pods, which has user and group 65532. OpenShift assigns its own: `{runAsNonRoot: true}`.
+# -- Replaces the default pod security context, which runs as user and group 65532. On OpenShift, which assigns its own ids, use `{runAsNonRoot: true}`.
 podSecurityContext: {}
-# -- Replaces the security context of the container: read-only, not root, without capabilities.
+# -- Replaces the default container security context: read-only root filesystem, non-root, all capabilities dropped.
 securityContext: {}
 
-# -- Where pods may run.
+# -- Node selector for the pods.
 nodeSelector: {}
-# -- What they tolerate.
+# -- Pod tolerations.
 tolerations: []
-# -- What they are near to, or far from.
+# -- Pod affinity and anti-affinity rules.
 affinity: {}
-# -- Their priority.
+# -- Pod priority class.
 priorityClassName: ''
 topologySpread:
-  # -- Spread pods over hosts.
+  # -- Spread pods across hosts.
   host: true
-  # -- Spread pods over zones.
+  # -- Spread pods across zones.
   zone: false
 
 podDisruptionBudget:
-  # -- At most one pod is taken away at a time.
+  # -- Create a PodDisruptionBudget.
   enabled: true
-  # -- How many at most.
+  # -- Maximum number of pods that can be evicted at a time.
   maxUnavailable: 1
 
 autoscaling:
-  # -- Let the number of nodes follow the upstreams. Needs an adapter for custom metrics; CPU misleads.
+  # -- Scale the number of nodes by connected upstreams. Requires a custom metrics adapter, since CPU is a poor signal.
   enabled: false
-  # -- Nodes at least.
+  # -- Minimum number of nodes.
   minReplicas: 3
-  # -- Nodes at most.
+  # -- Maximum number of nodes.
   maxReplicas: 10
-  # -- Upstreams that one node should have.
+  # -- Target number of upstreams per node.
   upstreamsPerNode: 5000
 
 service:
   proxy:
-    # -- Type of the Service for clients.
+    # -- Type of the proxy Service, which clients connect to.
     type: ClusterIP
-    # -- Its port, such as 443; `server.proxyPort` with 0.
+    # -- Service port, such as 443. With 0, `server.proxyPort` is used.
     port: 0
-    # -- The protocol that gateways speak to it: `kubernetes.io/h2c` for gRPC. When empty `http`, or `https` if the port has TLS.
+    # -- Protocol that gateways use to reach the Service, such as `kubernetes.io/h2c` for gRPC. Defaults to `http`, or `https` if the port uses TLS.
     appProtocol: ''
-    # -- `Local` lets Piko see the addresses that connect to a LoadBalancer or NodePort; `Cluster` when empty.
+    # -- Set to `Local` to preserve client IPs with a LoadBalancer or NodePort. Defaults to `Cluster`.
     externalTrafficPolicy: ''
-    # -- Networks that a LoadBalancer admits; all when empty.
+    # -- CIDR ranges that may connect to a LoadBalancer. Empty allows all.
     loadBalancerSourceRanges: []
-    # -- Class of a LoadBalancer; the default one when empty.
+    # -- Load balancer class. Empty uses the cluster's default.
     loadBalancerClass: ''
-    # -- Its port on each host; Kubernetes chooses one with 0.
+    # -- Node port. With 0, Kubernetes picks one.
     nodePort: 0
-    # -- The same for `server.redirectPort`.
+    # -- Node port for `server.redirectPort`. With 0, Kubernetes picks one.
     redirectNodePort: 0
-    # -- The same for `server.dnsPort`, over UDP and TCP.
+    # -- UDP and TCP node port for `server.dnsPort`. With 0, Kubernetes picks one.
     dnsNodePort: 0
-    # -- Its annotations.
+    # -- Annotations for the proxy Service.
     annotations: {}
   upstream:
-    # -- Type of the Service for agents.
+    # -- Type of the upstream Service, which agents connect to.
     type: ClusterIP
-    # -- `Local` lets Piko see the addresses that connect to a LoadBalancer or NodePort; `Cluster` when empty.
+    # -- Set to `Local` to preserve client IPs with a LoadBalancer or NodePort. Defaults to `Cluster`.
     externalTrafficPolicy: ''
-    # -- Networks that a LoadBalancer admits; all when empty.
+    # -- CIDR ranges that may connect to a LoadBalancer. Empty allows all.
     loadBalancerSourceRanges: []
-    # -- Class of a LoadBalancer; the default one when empty.
+    # -- Load balancer class. Empty uses the cluster's default.
     loadBalancerClass: ''
-    # -- Its port on each host; Kubernetes chooses one with 0.
+    # -- Node port. With 0, Kubernetes picks one.
     nodePort: 0
-    # -- Its annotations.
+    # -- Annotations for the upstream Service.
     annotations: {}
   admin:
-    # -- Annotations of the Service for operators, which is never reachable from outside.
+    # -- Annotations for the admin Service, which is never exposed outside the cluster.
     annotations: {}
 
 ingress:
-  # -- Route clients through an Ingress. List its controller in `config.proxy.trusted_proxies`.
+  # -- Create an Ingress for clients. Add its controller to `config.proxy.trusted_proxies`.
   enabled: false
-  # -- Class of the Ingress.
+  # -- Ingress class.
   className: ''
-  # -- Its annotations: no total timeout, for streams.
+  # -- Ingress annotations. Disable any total request timeout, so that streaming works.
   annotations: {}
-  # -- Host names, wildcards included.
+  # -- Hostnames. Wildcards are allowed.
   hosts: ['*.piko.example.com']
-  # -- TLS secret of these hosts, such as cert-manager makes.
+  # -- TLS Secret for these hosts, for example from cert-manager.
   tlsSecret: ''
 
 httpRoute:
-  # -- Route clients through a Gateway. List it in `config.proxy.trusted_proxies`.
+  # -- Create an HTTPRoute for clients. Add the Gateway to `config.proxy.trusted_proxies`.
   enabled: false
-  # -- Gateways that the route belongs to.
+  # -- Gateways that the route attaches to.
   parentRefs: []
-  # -- Host names, wildcards included.
+  # -- Hostnames. Wildcards are allowed.
   hostnames: ['*.piko.example.com']
 
 upstreamIngress:
-  # -- Route agents through an Ingress. Set `config.upstream.auth` first, and list its controller in `config.upstream.trusted_proxies`.
+  # -- Create an Ingress for agents. Set `config.upstream.auth` first, and add the controller to `config.upstream.trusted_proxies`.
   enabled: false
-  # -- Class of the Ingress.
+  # -- Ingress class.
   className: ''
-  # -- Its annotations: tunnels are WebSockets that stay open.
+  # -- Ingress annotations. They must allow for tunnels, which are long-lived WebSockets.
   annotations: {}
-  # -- Host names.
+  # -- Hostnames.
   hosts: [agents.example.com]
-  # -- TLS secret of these hosts.
+  # -- TLS Secret for these hosts.
   tlsSecret: ''
 
 upstreamHttpRoute:
-  # -- Route agents through a Gateway. Set `config.upstream.auth` first, and list it in `config.upstream.trusted_proxies`.
+  # -- Create an HTTPRoute for agents. Set `config.upstream.auth` first, and add the Gateway to `config.upstream.trusted_proxies`.
   enabled: false
-  # -- Gateways that the route belongs to.
+  # -- Gateways that the route attaches to.
   parentRefs: []
-  # -- Host names.
+  # -- Hostnames.
   hostnames: [agents.example.com]
 
 networkPolicy:
-  # -- Let only the nodes reach the gossip port, and only `adminFrom` the admin port.
+  # -- Create a NetworkPolicy that restricts the gossip port to Piko nodes and the admin port to `adminFrom`.
   enabled: true
-  # -- Who may reach the admin port; pods of the same namespace when empty.
+  # -- Peers that may reach the admin port. Empty allows pods in the same namespace.
   adminFrom: []
-  # -- Hosts that may reach the upstream port; all when empty.
+  # -- Peers that may reach the upstream port. Empty allows all.
   upstreamFrom: []
-  # -- Hosts that may reach the proxy port; all when empty.
+  # -- Peers that may reach the proxy port. Empty allows all.
   proxyFrom: []
 
 podMonitor:
-  # -- Let the Prometheus operator scrape the pods.
+  # -- Create a PodMonitor for the Prometheus Operator.
   enabled: false
-  # -- Labels that it looks for.
+  # -- PodMonitor labels, to match the operator's selector.
   labels: {}
-  # -- How often.
+  # -- Scrape interval.
   interval: 15s
   token:
-    # -- A Secret with a token that may read the admin port; needed with `config.admin.auth`.
+    # -- Existing Secret with a token that has read access to the admin port. Required if `config.admin.auth` is set.
     existingSecret: ''
-    # -- The key of the token in it.
+    # -- Key of the token in the Secret.
     key: token
 
 prometheusRule:
-  # -- Give the alerts about nodes to the Prometheus operator.
+  # -- Create a PrometheusRule with the node alerts.
   enabled: false
-  # -- Labels that it looks for.
+  # -- PrometheusRule labels, to match the operator's selector.
   labels: {}
-  # -- URL of a copy of docs/manage/runbooks, for the links in the alerts.
+  # -- Base URL of a copy of docs/manage/runbooks, used for the alerts' runbook links.
   runbooks: ''
 
 dashboards:
-  # -- Create a ConfigMap for each dashboard about nodes, which the sidecar of Grafana loads.
+  # -- Create a ConfigMap for each node dashboard, for the Grafana sidecar to load.
   enabled: false
-  # -- Labels that it looks for.
+  # -- ConfigMap labels, to match the Grafana sidecar's selector.
   labels: { grafana_dashboard: '1' }
-  # -- Annotations, such as the one that names the folder.
+  # -- ConfigMap annotations, such as the one that sets the Grafana folder.
   annotations: {}
 
-# -- More flags, such as `--config.expand-env`.
+# -- Extra command-line flags, such as `--config.expand-env`.
 extraArgs: []
-# -- More environment variables.
+# -- Extra environment variables.
 extraEnv: []
 # -- Secrets and ConfigMaps whose keys become environment variables.
 envFrom: []
-# -- Hooks of the container. The time of a `preStop` hook counts against `terminationGracePeriodSeconds`.
+# -- Container lifecycle hooks. Time spent in a `preStop` hook counts against `terminationGracePeriodSeconds`.
 lifecycle: {}
-# -- Containers that run before Piko starts.
+# -- Init containers that run before Piko starts.
 initContainers: []
-# -- Name servers, search domains and options of the resolver.
+# -- Pod DNS configuration: name servers, search domains and resolver options.
 dnsConfig: {}
-# -- More entries for /etc/hosts.
+# -- Extra entries for /etc/hosts.
 hostAliases: []
-# -- More volumes.
+# -- Extra volumes.
 extraVolumes: []
-# -- Where these are mounted.
+# -- Extra volume mounts.
 extraVolumeMounts: []
-# -- More objects, as templates.
+# -- Extra Kubernetes objects, rendered as templates.
 extraObjects: []

@@ -4,12 +4,12 @@ import { quantile, rate, series, sumBy } from './queries.ts'
 
 const ENDPOINT = 'endpoint=~"$endpoint"'
 
-/** The sum for each endpoint, over all of its agents. */
+/** Builds a query that sums an expression by endpoint, across all agents. */
 const perEndpoint = (expression: string) => ({
   '{{endpoint}}': sumBy('endpoint', expression),
 })
 
-/** Narrows a metric that nodes have, too. */
+/** Restricts a metric that nodes also export to agent instances. */
 const ofAgents = (expression: string) =>
   `${expression} and on (job, instance) ${series('piko_agent_listeners_on_one_node')}`
 
@@ -21,21 +21,22 @@ const LATENCY = rate('piko_agent_request_latency_seconds_bucket', ENDPOINT)
 const NOW = [
   stat({
     title: 'Agents',
-    description: 'Agents that are scraped. They need server.enabled for it.',
+    description: 'Number of agents that Prometheus scrapes. Agents expose metrics only if ' +
+      'server.enabled is set.',
     unit: 'short',
     queries: { agents: `count(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['red'], ['text', 1]],
   }),
   stat({
     title: 'Tunnels',
-    description: 'Tunnels of these agents to nodes. Each listener has two in a cluster.',
+    description: 'Tunnels from these agents to nodes. In a cluster, each listener has two.',
     unit: 'short',
     queries: { tunnels: `sum(${TUNNELS})` },
     steps: [['red'], ['text', 1]],
   }),
   stat({
-    title: 'Endpoints without tunnel',
-    description: 'Endpoints that none of these agents has a tunnel for: clients get 502.',
+    title: 'Endpoints without a tunnel',
+    description: 'Endpoints for which none of these agents has a tunnel. Clients get a 502.',
     unit: 'short',
     queries: {
       endpoints: `count(${sumBy('endpoint', TUNNELS)} == 0) or vector(0)`,
@@ -44,21 +45,21 @@ const NOW = [
   }),
   stat({
     title: 'Services down',
-    description: 'Services that an agent could not connect to when it last tried.',
+    description: 'Services that an agent could not connect to on its last attempt.',
     unit: 'short',
     queries: { services: `count(${series('piko_agent_service_up', ENDPOINT)} == 0) or vector(0)` },
     steps: [['green'], ['red', 1]],
   }),
   stat({
     title: 'Requests',
-    description: 'Requests that ended, per second.',
+    description: 'Completed requests per second.',
     unit: 'reqps',
     queries: { requests: REQUESTS },
   }),
   stat({
     title: 'Server errors',
     description:
-      'Share of the requests with a status of 500 or above, from the service or the agent.',
+      'Percentage of requests with a 5xx status, from either the service or the agent.',
     unit: 'percentunit',
     queries: {
       errors: `(sum(${SERVER_ERRORS}) or vector(0)) / ${REQUESTS}`,
@@ -68,10 +69,9 @@ const NOW = [
     decimals: 2,
   }),
   stat({
-    title: 'Slowest 1 %',
+    title: 'p99 latency',
     description:
-      'Time that a service takes for its whole response, which 99 % of the requests stay ' +
-      'below.',
+      '99th percentile of the time that a service takes to send its complete response.',
     unit: 's',
     queries: { p99: quantile(0.99, LATENCY) },
     none: 'idle',
@@ -79,8 +79,9 @@ const NOW = [
   stat({
     title: 'On one node only',
     description:
-      'Listeners whose tunnels all lead to one node although there are others: the death of ' +
-      'that node interrupts them. The load balancer in front of port 8001 insists on one node.',
+      'Listeners whose tunnels all go to the same node even though the cluster has others, ' +
+        'so losing that node would interrupt them. The load balancer in front of port 8001 ' +
+        'keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -90,23 +91,23 @@ const NOW = [
 const CONNECTION_PANELS = [
   graph({
     title: 'Tunnels by endpoint',
-    description: 'Connected tunnels of all agents that serve the endpoint.',
+    description: 'Connected tunnels across all agents that serve the endpoint.',
     unit: 'short',
     queries: perEndpoint(TUNNELS),
   }),
   graph({
     title: 'Reconnects',
     description:
-      'Tunnels that were opened again after a loss, per minute. Some are normal when nodes are ' +
-      'rolled; a steady rate is an idle timeout of a load balancer or a bad network.',
+      'Tunnels reopened per minute after a lost connection. Some are normal during a rolling ' +
+        "update. A steady rate points to a load balancer's idle timeout or an unreliable " +
+        'network.',
     unit: 'cpm',
     queries: perEndpoint(`60 * ${rate('piko_agent_reconnects_total', ENDPOINT)}`),
   }),
   graph({
-    title: 'Round trip to the nodes',
+    title: 'RTT to nodes',
     description:
-      'Time until a node responds to a ping over the tunnel. Every request takes at least as ' +
-      'long.',
+      'Round-trip time of a ping over the tunnel. Every request takes at least this long.',
     unit: 's',
     queries: { '{{instance}}': `max by (instance) (${series('piko_agent_node_rtt_seconds')})` },
   }),
@@ -116,23 +117,23 @@ const SERVICE_PANELS = [
   graph({
     title: 'Services reachable',
     description:
-      'Share of the agents of an endpoint that could connect to its service when they last ' +
-      'tried.',
+      "Percentage of an endpoint's agents that could connect to the service on their last " +
+        'attempt.',
     unit: 'percentunit',
     queries: { '{{endpoint}}': `avg by (endpoint) (${series('piko_agent_service_up', ENDPOINT)})` },
     max: 1,
   }),
   graph({
     title: 'Requests by endpoint',
-    description: 'Ended requests, per second.',
+    description: 'Completed requests per second.',
     unit: 'reqps',
     queries: perEndpoint(rate('piko_agent_requests_total', ENDPOINT)),
   }),
   graph({
     title: 'Requests by status',
     description:
-      'The status that the service sent, or the agent in its place: 502 when the service is ' +
-      'down.',
+      'The status returned by the service, or by the agent itself, such as 502 when the ' +
+        'service is down.',
     unit: 'reqps',
     queries: { '{{status}}': sumBy('status', rate('piko_agent_requests_total', ENDPOINT)) },
     isStacked: true,
@@ -140,23 +141,22 @@ const SERVICE_PANELS = [
   heatmap({
     title: 'Latency',
     description:
-      'How many requests took how long at the services, until the last byte of the response.',
+      'Distribution of service latency, measured to the last byte of the response.',
     unit: 's',
     buckets: sumBy('le', LATENCY),
   }),
   graph({
-    title: 'Slowest 1 % by endpoint',
+    title: 'p99 latency by endpoint',
     description:
-      'Compare it with the same time on the Overview: the difference is the network between ' +
-      'client, node and agent.',
+      'Compare with the p99 latency on the Overview dashboard. The difference is network ' +
+        'time between client, node and agent.',
     unit: 's',
     queries: { '{{endpoint}}': quantile(0.99, LATENCY, 'le, endpoint') },
   }),
   graph({
     title: 'In flight',
     description:
-      'Requests that have begun and not ended. A steady rise means that a service has stopped ' +
-      'responding.',
+      'Requests in flight. A steady rise means that a service has stopped responding.',
     unit: 'short',
     queries: perEndpoint(series('piko_agent_requests_in_flight', ENDPOINT)),
   }),
@@ -165,14 +165,14 @@ const SERVICE_PANELS = [
 const TCP_PANELS = [
   graph({
     title: 'TCP connections',
-    description: 'Open connections of TCP endpoints.',
+    description: 'Open connections to TCP endpoints.',
     unit: 'short',
     queries: perEndpoint(series('piko_agent_tcp_connections_in_flight', ENDPOINT)),
     span: 12,
   }),
   graph({
     title: 'TCP bytes',
-    description: 'Bytes that passed from clients to the services, and back.',
+    description: 'Throughput from clients to services and back.',
     unit: 'Bps',
     queries: {
       '{{endpoint}}: to the service': sumBy(
@@ -190,9 +190,10 @@ const TCP_PANELS = [
 
 const PROCESS_PANELS = [
   graph({
-    title: 'Event loop in use',
+    title: 'Event loop utilization',
     description:
-      'Share of the time that the event loop works. Near 100 % requests queue: add agents.',
+      'Percentage of time that the event loop is busy. Near 100 %, requests start to queue, ' +
+        'so add agents.',
     unit: 'percentunit',
     queries: { '{{instance}}': ofAgents(rate('piko_event_loop_busy_seconds_total')) },
     max: 1,
@@ -200,13 +201,13 @@ const PROCESS_PANELS = [
   }),
   graph({
     title: 'Memory',
-    description: 'Resident memory of each agent: what the limit of a container applies to.',
+    description: "Resident memory of each agent, which is what a container's memory limit applies to.",
     unit: 'bytes',
     queries: { '{{instance}}': ofAgents(series('process_resident_memory_bytes')) },
   }),
   graph({
     title: 'Versions',
-    description: 'Agents by version. Nodes work with older and newer agents.',
+    description: 'Agents by version. Nodes are compatible with both older and newer agents.',
     unit: 'short',
     queries: { '{{version}}': `count by (version) (${ofAgents(series('piko_build_info'))})` },
     isStacked: true,
@@ -216,7 +217,7 @@ const PROCESS_PANELS = [
 export const agents = pikoDashboard({
   uid: 'piko-agents',
   title: 'Piko / Agents',
-  description: 'Are the agents connected, and do their services respond?',
+  description: 'Are the agents connected, and are their services responding?',
   variables: {
     Job: 'label_values(piko_agent_listeners_on_one_node, job)',
     Instance: 'label_values(piko_agent_listeners_on_one_node{job=~"$job"}, instance)',

@@ -2,22 +2,25 @@ import { graph, matrix, table, yesOrNo } from './panels.ts'
 import { pikoDashboard } from './piko-dashboard.ts'
 import { byNode, rate, series, sumBy } from './queries.ts'
 
-/** A line for each node, under its id. */
+/** Builds a query with one series per node, labelled with the node id. */
 const eachNode = (expression: string) => ({ '{{node_id}}': byNode(expression) })
 
-/** A value for each node, without labels that would part the rows of a table. */
+/** Reduces an expression to one value per node, dropping labels that would split table rows. */
 const nodeValue = (expression: string) => `max by (node_id, instance) (${byNode(expression)})`
 
 const TUNNELS = series('piko_upstreams_connected_upstreams')
 
-/** Agents have a version, too: the second factor leaves them out. */
+/** Agents also export `piko_build_info`. The join with `piko_node_info` filters them out. */
 const VERSIONS = [
   series('piko_build_info'),
   '* on (job, instance) group_left ()',
   series('piko_node_info'),
 ].join(' ')
 
-/** The label `node_id` of this counter names the other node, so that the own id becomes `from`. */
+/**
+ * This counter's `node_id` label is the destination node, so the source node's id is added as
+ * `from`.
+ */
 const RELAYS = [
   rate('piko_upstreams_remote_requests_total'),
   '* on (job, instance) group_left (from)',
@@ -27,7 +30,8 @@ const RELAYS = [
 const CLUSTER_PANELS = [
   table({
     title: 'Nodes',
-    description: 'Every node that is scraped. A node that drains finishes its requests and stops.',
+    description: 'All nodes that Prometheus scrapes. A draining node finishes its in-flight requests ' +
+      'and stops.',
     labels: { node_id: 'Node', instance: 'Instance' },
     columns: [
       {
@@ -41,7 +45,7 @@ const CLUSTER_PANELS = [
         mappings: [yesOrNo(['yes', 'yellow'], ['no', 'text'])],
       },
       {
-        name: 'Running for',
+        name: 'Uptime',
         query: nodeValue(`(time() - ${series('process_start_time_seconds')})`),
         unit: 's',
       },
@@ -50,17 +54,17 @@ const CLUSTER_PANELS = [
     ],
   }),
   graph({
-    title: 'Nodes that each node sees',
+    title: 'Cluster size seen by each node',
     description:
-      'Active nodes in the view of each node. The lines lie on each other; if they part for ' +
-      'more than a minute, the cluster is split.',
+      'The number of active nodes that each node sees. The lines should overlap. If they ' +
+        'diverge for more than a minute, the cluster is partitioned.',
     unit: 'short',
     queries: eachNode(series('piko_cluster_nodes', 'status="active"')),
     span: 6,
   }),
   graph({
     title: 'Versions',
-    description: 'Nodes by version. Two versions are normal during a rolling update only.',
+    description: 'Nodes by version. Two versions are expected only during a rolling update.',
     unit: 'short',
     queries: {
       '{{version}}': `count by (version) (${VERSIONS})`,
@@ -71,8 +75,8 @@ const CLUSTER_PANELS = [
   graph({
     title: 'Problems',
     description:
-      'Nodes that report a problem, by its code. "piko status problems" shows the reasons and ' +
-      'the remedies.',
+      'Nodes that report a problem, by problem code. Run "piko status problems" for causes ' +
+        'and fixes.',
     unit: 'short',
     queries: { '{{code}}': sumBy('code', byNode(series('piko_problem'))) },
     span: 24,
@@ -82,15 +86,15 @@ const CLUSTER_PANELS = [
 const TUNNEL_PANELS = [
   graph({
     title: 'Tunnels by node',
-    description: 'Tunnels of agents and SDK programs. upstream.rebalance evens them out.',
+    description: 'Tunnels from agents and SDK programs. upstream.rebalance spreads them evenly.',
     unit: 'short',
     queries: eachNode(TUNNELS),
   }),
   graph({
-    title: 'Skew of tunnels',
+    title: 'Tunnel imbalance',
     description:
-      'Tunnels of the fullest node, compared with the average. 1 is even; above 2, one node ' +
-      'has twice its share: turn on upstream.rebalance.',
+      'Tunnels on the most loaded node, divided by the average. 1 is perfectly balanced. ' +
+        'Above 2, one node has twice its fair share, so enable upstream.rebalance.',
     unit: 'short',
     queries: {
       skew: `max(${TUNNELS}) / avg(${TUNNELS})`,
@@ -100,24 +104,25 @@ const TUNNEL_PANELS = [
   graph({
     title: 'Streams on tunnels',
     description:
-      'Requests and connections in flight on the tunnels of each node, relayed ones included.',
+      "Requests and connections in flight on each node's tunnels, including relayed ones.",
     unit: 'short',
     queries: eachNode(series('piko_upstreams_open_streams')),
   }),
   matrix({
     title: 'Relays between nodes',
     description:
-      'Requests per second that one node (row) relayed to another (column), because the ' +
-      'endpoint has no tunnel to the first.',
+      'Requests per second that one node (row) relayed to another (column) because it has no ' +
+        'local tunnel for the endpoint.',
     unit: 'reqps',
     query: sumBy('from, node_id', RELAYS),
     row: 'from',
     column: 'node_id',
   }),
   graph({
-    title: 'Requests of clients by node',
+    title: 'Client requests by node',
     description:
-      'What the load balancer sends to each node. A node without requests is not in rotation.',
+      'The traffic that the load balancer sends to each node. A node with no requests is out ' +
+        'of rotation.',
     unit: 'reqps',
     queries: {
       '{{node_id}}': byNode(sumBy('job, instance', rate('piko_proxy_requests_total'))),
@@ -128,10 +133,10 @@ const TUNNEL_PANELS = [
 
 const PROCESS_PANELS = [
   graph({
-    title: 'Event loop in use',
+    title: 'Event loop utilization',
     description:
-      'Share of the time that the event loop works. It is the capacity of a node: near 100 % ' +
-      'requests queue. Add nodes from 70 % on.',
+      "Percentage of time that the event loop is busy, which is the measure of a node's " +
+        'capacity. Near 100 %, requests start to queue. Add nodes above 70 %.',
     unit: 'percentunit',
     queries: eachNode(rate('piko_event_loop_busy_seconds_total')),
     max: 1,
@@ -139,7 +144,7 @@ const PROCESS_PANELS = [
   }),
   graph({
     title: 'Event loop delay',
-    description: 'How late the slowest 1 % of timers run: each request waits about as long.',
+    description: '99th percentile of timer delay. Each request waits about this long.',
     unit: 's',
     queries: eachNode(series('nodejs_eventloop_lag_p99_seconds')),
     steps: [['transparent'], ['yellow', 0.1]],
@@ -147,21 +152,22 @@ const PROCESS_PANELS = [
   graph({
     title: 'CPU',
     description:
-      'Cores in use. Garbage collection and TLS handshakes use more than the event loop.',
+      'CPU cores in use. This can exceed event loop utilization because of garbage ' +
+        'collection and TLS handshakes.',
     unit: 'short',
     queries: eachNode(rate('process_cpu_seconds_total')),
   }),
   graph({
     title: 'Memory',
-    description: 'Resident memory of the process: what the limit of a container applies to.',
+    description: "Resident memory of the process, which is what a container's memory limit applies to.",
     unit: 'bytes',
     queries: eachNode(series('process_resident_memory_bytes')),
   }),
   graph({
     title: 'Heap in use',
     description:
-      'Share of the heap limit. The process ends at 100 %; NODE_OPTIONS=--max-old-space-size ' +
-      'raises the limit.',
+      'Heap usage as a percentage of the limit. The process crashes at 100 %. Raise the ' +
+        'limit with NODE_OPTIONS=--max-old-space-size.',
     unit: 'percentunit',
     queries: eachNode(
       `${series('nodejs_heap_size_used_bytes')} / ${series('piko_heap_limit_bytes')}`,
@@ -171,7 +177,8 @@ const PROCESS_PANELS = [
   }),
   graph({
     title: 'File descriptors in use',
-    description: 'Share of the limit (ulimit -n). Each tunnel and each connection takes one.',
+    description: 'Open file descriptors as a percentage of the limit (ulimit -n). Each tunnel and ' +
+      'connection uses one.',
     unit: 'percentunit',
     queries: eachNode(`${series('process_open_fds')} / ${series('process_max_fds')}`),
     max: 1,
@@ -183,14 +190,15 @@ const GOSSIP_PANELS = [
   graph({
     title: 'Gossip traffic',
     description:
-      'Bytes of datagrams that each node sends. It grows with the number of nodes and of ' +
-      'changes.',
+      'UDP gossip traffic sent by each node. It grows with the cluster size and the rate of ' +
+        'changes.',
     unit: 'Bps',
     queries: eachNode(rate('piko_gossip_packet_bytes_outbound_total')),
   }),
   graph({
-    title: 'Entries that each node holds',
-    description: 'Keys of all nodes. The lines lie on each other when all nodes know the same.',
+    title: 'Gossip entries by node',
+    description: 'The number of gossip keys that each node holds for the whole cluster. The lines ' +
+      'overlap when all nodes have converged.',
     unit: 'short',
     queries: {
       '{{node_id}}': byNode(sumBy('job, instance', series('piko_gossip_entries'))),
@@ -199,9 +207,9 @@ const GOSSIP_PANELS = [
   graph({
     title: 'Datagrams dropped',
     description:
-      'Datagrams that were malformed, of an unknown sender, or sealed with another ' +
-      'cluster.secret. Steady drops mean that a node has the wrong secret, or that the port is ' +
-      'open to strangers.',
+      'Datagrams that were malformed, came from an unknown sender, or were encrypted with a ' +
+        'different cluster.secret. Steady drops mean that a node has the wrong secret or that ' +
+        'the port is exposed to untrusted hosts.',
     unit: 'pps',
     queries: eachNode(rate('piko_gossip_packets_dropped_total')),
   }),
@@ -210,7 +218,8 @@ const GOSSIP_PANELS = [
 export const nodes = pikoDashboard({
   uid: 'piko-nodes',
   title: 'Piko / Nodes',
-  description: 'Is the cluster one, is the load even, and how much capacity is left on each node?',
+  description: 'Is the cluster partitioned, is the load balanced, and how much capacity does each node ' +
+    'have left?',
   variables: {
     Job: 'label_values(piko_node_info, job)',
     Instance: 'label_values(piko_node_info{job=~"$job"}, instance)',

@@ -4,7 +4,9 @@ import { quantile, rate, series, sumBy, topTen } from './queries.ts'
 
 const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
 
-/** Clients that leave or are refused say nothing about Piko or the services. */
+/**
+ * Excludes client disconnects and rejected requests, which aren't failures of Piko or a service.
+ */
 const FAILURES = 'reason!~"client_.*|refused"'
 
 const LATENCY = rate('piko_proxy_request_latency_seconds_bucket')
@@ -21,8 +23,8 @@ const NOW = [
   stat({
     title: 'Nodes',
     description:
-      'Nodes that take requests, beside those that the cluster knows. A difference is a node ' +
-      'that starts, stops, has died, or is not scraped.',
+      'Ready nodes, next to the nodes that the cluster knows about. A difference means that ' +
+        'a node is starting, stopping, down or not being scraped.',
     unit: 'short',
     queries: {
       ready: `sum(${series('piko_node_ready')})`,
@@ -31,29 +33,29 @@ const NOW = [
   }),
   stat({
     title: 'Tunnels',
-    description: 'Tunnels of agents and SDK programs. Each listener has two in a cluster.',
+    description: 'Tunnels from agents and SDK programs. In a cluster, each listener has two.',
     unit: 'short',
     queries: { tunnels: `sum(${series('piko_upstreams_connected_upstreams')})` },
     steps: [['red'], ['text', 1]],
   }),
   stat({
     title: 'Endpoints',
-    description: 'Endpoints that have a tunnel to any node, each counted once.',
+    description: 'Distinct endpoints with a tunnel to at least one node.',
     unit: 'short',
     queries: { endpoints: `max(${series('piko_cluster_endpoints')})` },
     steps: [['red'], ['text', 1]],
   }),
   stat({
     title: 'Requests',
-    description: 'Requests of clients that ended, per second, on all nodes.',
+    description: 'Completed client requests per second, across all nodes.',
     unit: 'reqps',
     queries: { requests: REQUESTS },
   }),
   stat({
     title: 'Failed',
     description:
-      'Share of the requests that did not get the whole response of a service. Clients that ' +
-      'left or were refused do not count. "Errors by reason" says what happened.',
+      'Percentage of requests that did not get a complete response from a service, excluding ' +
+        'client disconnects and rejected requests. See "Errors by reason" for the causes.',
     unit: 'percentunit',
     queries: { failed: `sum(${rate('piko_proxy_errors_total', FAILURES)}) / ${REQUESTS}` },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
@@ -61,10 +63,10 @@ const NOW = [
     decimals: 2,
   }),
   stat({
-    title: 'Slowest 1 %',
+    title: 'p99 latency',
     description:
-      'Time until the last byte of the response, which 99 % of the requests stay below. It ' +
-      'includes the time that the services take.',
+      '99th percentile of the time to the last byte of the response, including the time ' +
+        'spent in services.',
     unit: 's',
     queries: { p99: quantile(0.99, LATENCY) },
     none: 'idle',
@@ -72,7 +74,7 @@ const NOW = [
   stat({
     title: 'Certificates',
     description:
-      'Time until the most urgent certificate expires. The colours suit a lifetime of 90 days.',
+      'Time until the most urgent certificate expires. The thresholds assume a 90-day lifetime.',
     unit: 's',
     queries: {
       expiry: `min(${series('piko_tls_certificate_expiry_timestamp_seconds')}) - time()`,
@@ -83,8 +85,9 @@ const NOW = [
   stat({
     title: 'Retries denied',
     description:
-      'Requests per second that failed without another attempt, because retries were already a ' +
-      'fifth of all requests. Above 0, many upstreams fail at the same time.',
+      'Requests per second that failed without a retry because the retry budget (20 % of ' +
+        'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
+        'once.',
     unit: 'reqps',
     queries: { denied: `sum(${rate('piko_proxy_retries_total', 'result="denied"')})` },
     steps: [['green'], ['red', 0.01]],
@@ -94,7 +97,7 @@ const NOW = [
 const REQUEST_PANELS = [
   graph({
     title: 'Requests by status',
-    description: 'Ended requests. 499 means that the client left before the response began.',
+    description: 'Completed requests. 499 means that the client disconnected before the response started.',
     unit: 'reqps',
     queries: { '{{status}}': sumBy('status', rate('piko_proxy_requests_total')) },
     isStacked: true,
@@ -103,9 +106,9 @@ const REQUEST_PANELS = [
   graph({
     title: 'Errors by reason',
     description:
-      'Requests that did not get the whole response of a service. no_upstreams: no agent ' +
-      'serves the endpoint. service_unreachable: the agent could not connect to its service. ' +
-      'The access log has the details of each.',
+      'Requests that did not get a complete response from a service. no_upstreams: no agent ' +
+        'serves the endpoint. service_unreachable: the agent could not connect to its service. ' +
+        'See the access log for details.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_errors_total')) },
     isStacked: true,
@@ -113,8 +116,8 @@ const REQUEST_PANELS = [
   graph({
     title: 'In flight',
     description:
-      'Requests and TCP connections that have begun and not ended. A steady rise at constant ' +
-      'traffic means that services have stopped responding.',
+      'Requests and TCP connections in flight. A steady rise under constant traffic means ' +
+        'that services have stopped responding.',
     unit: 'short',
     queries: {
       requests: `sum(${series('piko_proxy_requests_in_flight')})`,
@@ -123,24 +126,25 @@ const REQUEST_PANELS = [
   }),
   heatmap({
     title: 'Latency',
-    description: 'How many requests took how long, until the last byte of the response.',
+    description: 'Distribution of request latency, measured to the last byte of the response.',
     unit: 's',
     buckets: sumBy('le', rate('piko_proxy_request_latency_seconds_bucket')),
   }),
   graph({
     title: 'Latency percentiles',
-    description: 'Time until the last byte of the response, services included.',
+    description: 'Time to the last byte of the response, including the time spent in services.',
     unit: 's',
     queries: {
-      '99 %': quantile(0.99, LATENCY),
-      '95 %': quantile(0.95, LATENCY),
-      '50 %': quantile(0.5, LATENCY),
+      p99: quantile(0.99, LATENCY),
+      p95: quantile(0.95, LATENCY),
+      p50: quantile(0.5, LATENCY),
     },
   }),
   graph({
     title: 'Bytes',
     description:
-      'Bytes of requests from clients and of responses to clients, without TCP endpoints.',
+      'Request bytes received from clients and response bytes sent to them, excluding TCP ' +
+        'endpoints.',
     unit: 'Bps',
     queries: {
       received: `sum(${rate('piko_proxy_request_size_bytes_sum')})`,
@@ -155,8 +159,8 @@ const ENDPOINT_PANELS = [
   graph({
     title: 'Busiest endpoints',
     description:
-      'The ten endpoints with the most requests. Endpoints without series of their own share ' +
-      'the name "other".',
+      'The ten endpoints with the most requests. Endpoints without per-endpoint metrics are ' +
+        'grouped as "other".',
     unit: 'reqps',
     queries: {
       '{{endpoint}}': topTen(sumBy('endpoint', rate('piko_endpoint_requests_total', ENDPOINT))),
@@ -164,7 +168,7 @@ const ENDPOINT_PANELS = [
   }),
   graph({
     title: 'Errors by endpoint',
-    description: 'The ten endpoints with the most failed requests, with the reason.',
+    description: 'The ten endpoints with the most failed requests, by reason.',
     unit: 'reqps',
     queries: {
       '{{endpoint}}: {{reason}}': topTen(
@@ -175,7 +179,7 @@ const ENDPOINT_PANELS = [
   }),
   graph({
     title: 'Slowest endpoints',
-    description: 'The ten endpoints whose slowest 1 % of requests take the longest.',
+    description: 'The ten endpoints with the highest p99 latency.',
     unit: 's',
     queries: {
       '{{endpoint}}': topTen(
@@ -192,14 +196,14 @@ const ENDPOINT_PANELS = [
 const TCP_PANELS = [
   graph({
     title: 'TCP connections opened',
-    description: 'Connections of piko forward and the SDK, per second.',
+    description: 'Connections per second from piko forward and the SDK.',
     unit: 'ops',
     queries: { connections: `sum(${rate('piko_proxy_tcp_connections_total')})` },
     span: 12,
   }),
   graph({
     title: 'TCP bytes',
-    description: 'Bytes from clients to services, and from services to clients.',
+    description: 'Throughput from clients to services and back.',
     unit: 'Bps',
     queries: {
       received: `sum(${rate('piko_proxy_tcp_received_bytes_total')})`,
@@ -219,50 +223,51 @@ const LIMIT_PANELS = [
   graph({
     title: 'Limits exceeded',
     description:
-      'What was refused or closed because of a limit, by its setting. On the Internet some of ' +
-      'it is normal; limits.max_buffered_bytes and open_files are not.',
+      'Requests and connections that were rejected or closed because of a limit, by setting. ' +
+        'Some are normal on the public Internet, but not for limits.max_buffered_bytes or ' +
+        'open_files.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
     none: 'no limit exceeded',
   }),
   graph({
-    title: 'Refused requests',
+    title: 'Rejected requests',
     description:
-      'Requests that the proxy port refused before routing, by the error that clients read.',
+      'Requests that the proxy port rejected before routing, by the error returned to the client.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_refused_requests_total')) },
-    none: 'none refused',
+    none: 'none rejected',
   }),
   graph({
-    title: 'Refused tokens',
-    description: 'Requests and listeners that were refused for their token, by port and reason.',
+    title: 'Rejected tokens',
+    description: 'Requests and listeners that were rejected because of their token, by port and reason.',
     unit: 'ops',
     queries: {
       '{{port}}: {{reason}}': sumBy('port, reason', rate('piko_auth_refusals_total')),
     },
-    none: 'none refused',
+    none: 'none rejected',
   }),
   graph({
     title: 'Retries',
     description:
-      'Requests that were sent to another upstream after one failed, and those that were not ' +
-      'because retries were already a fifth of all requests.',
+      'Requests that were retried on another upstream after a failure, and retries that were ' +
+        'denied because the retry budget (20 % of requests) was exhausted.',
     unit: 'reqps',
     queries: { '{{result}}': sumBy('result', rate('piko_proxy_retries_total')) },
     colors: { denied: 'semi-dark-red' },
   }),
   graph({
-    title: 'Bytes waiting for clients',
+    title: 'Bytes buffered for clients',
     description:
-      'Bytes of responses that slow clients have not taken yet. They are bounded by ' +
-      'limits.max_buffered_bytes.',
+      'Response bytes that slow clients have not read yet. Capped by limits.max_buffered_bytes.',
     unit: 'bytes',
     queries: { '{{instance}}': series('piko_buffered_bytes') },
   }),
   graph({
     title: 'Tenants near their limits',
     description:
-      'The ten highest shares of a limit that a tenant uses on a node. At 100 % it is refused.',
+      'The ten highest tenant usages on any node, as a percentage of the limit. At 100 %, ' +
+        "the tenant's traffic is rejected.",
     unit: 'percentunit',
     queries: {
       '{{tenant}}: {{limit}}': topTen(`max by (tenant, limit) (${TENANT_SHARE})`),
@@ -275,7 +280,7 @@ const LIMIT_PANELS = [
 export const overview = pikoDashboard({
   uid: 'piko-overview',
   title: 'Piko / Overview',
-  description: 'Do clients get their responses? If not: since when, on which endpoints, and why?',
+  description: 'Are clients getting responses? If not, since when, on which endpoints, and why?',
   variables: {
     Job: 'label_values(piko_node_info, job)',
     Instance: 'label_values(piko_node_info{job=~"$job"}, instance)',
@@ -286,6 +291,6 @@ export const overview = pikoDashboard({
     Requests: REQUEST_PANELS,
     Endpoints: ENDPOINT_PANELS,
     'TCP endpoints': TCP_PANELS,
-    'Limits and refusals': LIMIT_PANELS,
+    'Limits and rejections': LIMIT_PANELS,
   },
 })

@@ -37,35 +37,35 @@ import { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/sta
 import { PanelBuilder as TableBuilder } from '@grafana/grafana-foundation-sdk/table'
 import { PanelBuilder as GraphBuilder } from '@grafana/grafana-foundation-sdk/timeseries'
 
-/** The data source that the reader chooses at the top of each dashboard. */
+/** The data source selected in each dashboard's `datasource` variable. */
 export const DATA_SOURCE = { type: 'prometheus', uid: '${datasource}' } as const
 
-/** Queries by the name of their series; the name may contain labels: `{{status}}`. */
+/** PromQL queries keyed by legend, which may contain label templates such as `{{status}}`. */
 type Queries = Readonly<Record<string, string>>
 
-/** From which value on a panel changes its colour. The first colour has no value. */
+/** Threshold steps: each colour with the value at which it starts. The first has no value. */
 export type Steps = readonly (readonly [color: string, from?: number])[]
 
 interface PanelText {
   readonly title: string
-  /** The question that the panel answers, and what to do when it looks bad. */
+  /** What the panel shows, and what to do if it looks bad. */
   readonly description: string
-  /** A unit of Grafana: `reqps`, `s`, `percentunit`. */
+  /** A Grafana unit, such as `reqps`, `s` or `percentunit`. */
   readonly unit: string
 }
 
 export interface StatOptions extends PanelText {
   readonly queries: Queries
   readonly steps?: Steps
-  /** Shown when there are no series. */
+  /** The text to show when there is no data. */
   readonly none?: string
   readonly decimals?: number
 }
 
-/** Columns of the grid: 24 fill a line. */
+/** The width of a stat panel, in Grafana's 24-column grid. */
 const STAT_COLUMNS = 3
 
-/** The latest value as a number, with its course in the background. */
+/** Builds a stat panel: the latest value, with a sparkline in the background. */
 export function stat(options: StatOptions): Builder<Panel> {
   const { title, description, unit, queries, steps = [['text']], none = 'none', decimals } = options
   const panel = new StatBuilder()
@@ -87,19 +87,19 @@ export function stat(options: StatOptions): Builder<Panel> {
 
 export interface GraphOptions extends PanelText {
   readonly queries: Queries
-  /** Columns of the grid: 8 make three panels in a line. */
+  /** The width in grid columns. The default of 8 fits three panels in a row. */
   readonly span?: number
   readonly isStacked?: boolean
   readonly max?: number
-  /** Lines across the graph, where the values become a problem. */
+  /** Thresholds, drawn as dashed horizontal lines. */
   readonly steps?: Steps
-  /** Shown when there are no series. */
+  /** The text to show when there is no data. */
   readonly none?: string
-  /** The colour of series whose name matches. */
+  /** Fixed series colours, keyed by a regular expression for the series name. */
   readonly colors?: Readonly<Record<string, string>>
 }
 
-/** Lines over time. */
+/** Builds a time series panel. */
 export function graph(options: GraphOptions): Builder<Panel> {
   const { title, description, unit, queries, span = 8, max, steps, none, colors = {} } = options
   const panel = new GraphBuilder()
@@ -139,7 +139,7 @@ const LEGEND = new VizLegendOptionsBuilder()
   .displayMode(LegendDisplayMode.List)
   .placement(LegendPlacement.Bottom)
 
-/** The distribution of a histogram over time. */
+/** Builds a heatmap panel that shows a histogram over time. */
 export function heatmap({
   title,
   description,
@@ -166,20 +166,22 @@ export function heatmap({
 
 export interface Column {
   readonly query: string
-  /** The heading, and how values are shown. */
+  /** The column heading. */
   readonly name: string
   readonly unit?: string
   readonly mappings?: readonly ValueMapping[]
 }
 
 export interface TableOptions extends Omit<PanelText, 'unit'> {
-  /** Labels that name a row, with their headings. All queries have exactly these. */
+  /**
+   * Maps the labels that identify a row to their headings. Every query must return exactly these.
+   */
   readonly labels: Readonly<Record<string, string>>
-  /** One query for each further column. */
+  /** The value columns, each with its own query. */
   readonly columns: readonly Column[]
 }
 
-/** The current values of several queries, a row for each combination of labels. */
+/** Builds a table of instant queries, with one row per combination of labels. */
 export function table({ title, description, labels, columns }: TableOptions): Builder<Panel> {
   const panel = tableOf({ title, description })
   const names: Record<string, string> = { ...labels }
@@ -200,7 +202,7 @@ export function table({ title, description, labels, columns }: TableOptions): Bu
   ])
 }
 
-/** The current values of one query with two labels, as rows and columns. */
+/** Builds a table from one instant query, with one label as rows and another as columns. */
 export function matrix(
   options: PanelText & { readonly query: string; readonly row: string; readonly column: string },
 ): Builder<Panel> {
@@ -238,7 +240,7 @@ function formatOf({ unit = 'short', mappings }: Column): DynamicConfigValue[] {
   return format
 }
 
-/** Words for 0 and 1. */
+/** Builds a value mapping that shows 1 and 0 as coloured text. */
 export function yesOrNo(yes: readonly [string, string], no: readonly [string, string]) {
   const [yesText, yesColor] = yes
   const [noText, noColor] = no
@@ -249,7 +251,7 @@ export function yesOrNo(yes: readonly [string, string], no: readonly [string, st
   return { type: MappingType.ValueToText, options } as const
 }
 
-/** A quotient or a quantile without any requests is no number. */
+/** Maps null and NaN to `text`. Ratios and quantiles are NaN when there are no requests. */
 function valueless(text: string): ValueMapping {
   const options = { match: SpecialValueMatch.NullAndNan, result: { text, color: 'text' } }
   return { type: MappingType.SpecialValue, options }
@@ -275,7 +277,7 @@ function query(id: string, expression: string, legend: string): DataqueryBuilder
     .legendFormat(legend)
 }
 
-/** `A`, `B`, … */
+/** Returns Grafana's query id for an index: `A`, `B`, and so on. */
 function refId(index: number): string {
   return String.fromCharCode('A'.charCodeAt(0) + index)
 }

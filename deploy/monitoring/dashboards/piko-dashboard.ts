@@ -14,10 +14,10 @@ import {
 import type { Builder } from '@grafana/grafana-foundation-sdk/cog'
 import { DATA_SOURCE } from './panels.ts'
 
-/** The format of Grafana 11; newer versions convert it when they load it. */
+/** The dashboard schema version of Grafana 11. Newer versions migrate it on load. */
 const SCHEMA_VERSION = 39
 
-/** Finds the dashboards of Piko in Grafana, and links them to each other. */
+/** The tag that identifies Piko's dashboards in Grafana and links them to each other. */
 const TAG = 'piko'
 
 export interface DashboardOptions {
@@ -25,13 +25,13 @@ export interface DashboardOptions {
   readonly title: string
   /** The question that the dashboard answers. */
   readonly description: string
-  /** The choices at the top: the query that gives the values of each, by its label. */
+  /** The template variables: maps each label to the query that lists its values. */
   readonly variables: Readonly<Record<string, string>>
-  /** Rows of panels by their title; the first row has none. */
+  /** Panels keyed by row title. The first row's title is empty. */
   readonly rows: Readonly<Record<string, readonly Builder<Panel>[]>>
 }
 
-/** A dashboard that looks and behaves like the others of Piko. */
+/** Builds a dashboard with the settings, links and variables common to all Piko dashboards. */
 export function pikoDashboard(options: DashboardOptions): Dashboard {
   const { uid, title, description, variables, rows } = options
   const dashboard = new DashboardBuilder(title)
@@ -71,7 +71,7 @@ export function pikoDashboard(options: DashboardOptions): Dashboard {
     for (const panel of panels) dashboard.withPanel(panel)
   }
   const built = dashboard.build()
-  // Links to a panel contain its id: it stays the same when Grafana loads the file again.
+  // Assign ids explicitly so that links to panels survive when Grafana reloads the file.
   for (const [index, panel] of (built.panels ?? []).entries()) panel.id = index + 1
   return { ...built, schemaVersion: SCHEMA_VERSION }
 }

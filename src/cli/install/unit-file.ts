@@ -26,11 +26,11 @@ export interface UnitOptions {
 const STOP_MARGIN_S = 10
 
 const OF_PROGRAM: Readonly<Record<UnitOptions['program'], string>> = {
-  server: `# Ports below 1024, where they are wanted: 443, 80, and 53 for acme.dns.bind_addr.
+  server: `# Allow binding privileged ports: 443, 80, and 53 for acme.dns.bind_addr.
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE`,
-  agent: `# Each worker of a network's agent takes 270 threads to resolve names. The default
-# limit can be lower on a small machine.
+  agent: `# Each worker of a network agent uses 270 threads for DNS lookups,
+# which can exceed the default limit on a small machine.
 TasksMax=infinity
 CapabilityBoundingSet=`,
 }
@@ -42,12 +42,12 @@ export function unitFile(options: UnitOptions): string {
 Description=${description}
 After=network-online.target
 Wants=network-online.target
-# By default systemd gives up after five starts in ten seconds.
+# Keep restarting. By default, systemd gives up after five starts in ten seconds.
 StartLimitIntervalSec=0
 
 [Service]
 Type=notify
-# Piko reports through systemd-notify, which is another process.
+# Piko sends notifications through systemd-notify, which runs as a separate process.
 NotifyAccess=all
 ExecStart=${PROGRAM_PATH} ${commandLine}
 ExecReload=/bin/kill -HUP $MAINPID
@@ -55,12 +55,12 @@ Environment=PATH=${NODE_FOLDER}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bi
 Restart=always
 RestartSec=1s
 TimeoutStartSec=5min
-# grace_period, and ten seconds.
+# grace_period plus 10 seconds.
 TimeoutStopSec=${Math.ceil(gracePeriodMs / 1_000) + STOP_MARGIN_S}s
 KillMode=mixed
 LimitNOFILE=65536
 
-# Unless the machine has this user, systemd makes it for the time that the service runs.
+# If this user does not exist, systemd allocates it for as long as the service runs.
 User=${user}
 DynamicUser=yes
 ${[...access, OF_PROGRAM[program]].join('\n')}

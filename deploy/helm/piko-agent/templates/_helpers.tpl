@@ -39,13 +39,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Seconds of a duration such as 1m30s, rounded up; nothing where a variable gives it. */}}
+{{/* Converts a duration such as 1m30s to seconds, rounded up. Empty if it contains a variable. */}}
 {{- define "piko.seconds" -}}
 {{- $text := toString . -}}
 {{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
 {{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
 {{- if not (contains "$" $text) -}}
-{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
+{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is not a valid duration" $text) }}{{ end -}}
 {{- $seconds := 0.0 -}}
 {{- range regexFindAll $part $text -1 -}}
 {{- $count := regexReplaceAll $part . "${1}" | float64 -}}
@@ -55,7 +55,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Removes empty values (null) from a map: they stand for the default, as in the file. */}}
+{{/* Recursively removes null values from a map. As in a config file, null means the default. */}}
 {{- define "piko.dropNulls" -}}
 {{- range $key, $value := . -}}
 {{- if kindIs "invalid" $value -}}
@@ -66,57 +66,57 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* The Secret with the join key; empty without enrollment. With --reuse-values, newer values are missing. */}}
+{{/* The name of the join key Secret, or empty without enrollment. With --reuse-values, newer values may be unset. */}}
 {{- define "piko.joinSecret" -}}
 {{- (.Values.enrollment | default dict).existingSecret | default "" -}}
 {{- end -}}
 
-{{/* The settings of an agent: its port and its token or join key, and then what the values say. */}}
+{{/* The agent's config: the chart's defaults (port, token or join key), overridden by .Values.config. */}}
 {{- define "piko.config" -}}
-{{- $own := dict
+{{- $defaults := dict
   "server" (dict "enabled" true "bind_addr" (printf ":%d" (int .Values.port)))
   "grace_period" "1m"
 -}}
 {{- if .Values.token.existingSecret -}}
-{{- $_ := set $own "connect" (dict "token_file" "/etc/piko/token/token") -}}
+{{- $_ := set $defaults "connect" (dict "token_file" "/etc/piko/token/token") -}}
 {{- end -}}
-{{- $given := deepCopy (.Values.config | default dict) -}}
-{{- include "piko.dropNulls" $given -}}
+{{- $overrides := deepCopy (.Values.config | default dict) -}}
+{{- include "piko.dropNulls" $overrides -}}
 {{- if include "piko.joinSecret" . -}}
 {{- if .Values.token.existingSecret -}}
-{{- fail "token.existingSecret and enrollment.existingSecret are both set: an agent that enrolls gets its tokens from the nodes" -}}
+{{- fail "token.existingSecret and enrollment.existingSecret are both set: an enrolled agent gets its tokens from the nodes" -}}
 {{- end -}}
-{{- if and (dig "connect" "name" "" $given) (gt (int .Values.replicaCount) 1) (not (contains "$" (toString $given.connect.name))) -}}
-{{- fail "config.connect.name would give all replicas one name, and only one could enroll: they take the names of their pods, which fullnameOverride sets" -}}
+{{- if and (dig "connect" "name" "" $overrides) (gt (int .Values.replicaCount) 1) (not (contains "$" (toString $overrides.connect.name))) -}}
+{{- fail "config.connect.name would give all replicas one name, so only one could enroll: agents use their pod names, which you can set with fullnameOverride" -}}
 {{- end -}}
-{{- if and (not (dig "connect" "name" "" $given)) (not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" (include "piko.fullname" .))) -}}
-{{- fail "agents enroll under the names of their pods, which may have no dots and no double hyphens: set fullnameOverride" -}}
+{{- if and (not (dig "connect" "name" "" $overrides)) (not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" (include "piko.fullname" .))) -}}
+{{- fail "agents enroll under their pod names, which must contain no dots and no double hyphens: set fullnameOverride" -}}
 {{- end -}}
-{{- $_ := set $own "connect" (dict "join_key_file" "/etc/piko/enrollment/join-key") -}}
-{{- $_ := set $own "state_dir" "/var/lib/piko" -}}
+{{- $_ := set $defaults "connect" (dict "join_key_file" "/etc/piko/enrollment/join-key") -}}
+{{- $_ := set $defaults "state_dir" "/var/lib/piko" -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite $own $given) -}}
+{{- toYaml (mergeOverwrite $defaults $overrides) -}}
 {{- end -}}
 
-{{/* Seconds until a pod is killed; misuse does not render. */}}
+{{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
 {{- $grace := include "piko.seconds" $config.grace_period -}}
 {{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
-{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to ten seconds more" -}}
+{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to its value plus 10 seconds" -}}
 {{- end -}}
-{{- $needed := add (int $grace) 10 -}}
-{{- $given := .Values.terminationGracePeriodSeconds -}}
-{{- if kindIs "invalid" $given -}}
-{{- $needed -}}
-{{- else if lt (int $given) (int $needed) -}}
-{{- fail (printf "terminationGracePeriodSeconds (%d) is less than config.grace_period and ten seconds (%d): pods would be killed with requests in flight" (int $given) (int $needed)) -}}
+{{- $required := add (int $grace) 10 -}}
+{{- $configured := .Values.terminationGracePeriodSeconds -}}
+{{- if kindIs "invalid" $configured -}}
+{{- $required -}}
+{{- else if lt (int $configured) (int $required) -}}
+{{- fail (printf "terminationGracePeriodSeconds (%d) is less than config.grace_period plus 10 seconds (%d): pods would be killed with requests in flight" (int $configured) (int $required)) -}}
 {{- else -}}
-{{- int $given -}}
+{{- int $configured -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Restricted pods: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
+{{/* Meets the "restricted" Pod Security Standard: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
 {{- define "piko.podSecurity" -}}
 {{- with .Values.podSecurityContext -}}
 {{ toYaml . }}

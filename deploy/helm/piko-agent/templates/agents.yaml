@@ -9,9 +9,9 @@ metadata:
 spec:
   replicas: {{ .Values.replicaCount }}
   {{- if $joinSecret }}
-  # Nothing connects to an agent, so there is no Service of this name.
+  # Agents accept no inbound traffic, so this Service does not exist.
   serviceName: {{ include "piko.fullname" . }}
-  # An agent that waits for approval does not hold up the start of the others.
+  # An agent that is waiting for approval must not block the other pods from starting.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -19,7 +19,7 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
-      # A new agent has its tunnels before an old one goes.
+      # Wait until a new agent has its tunnels before terminating an old one.
       maxUnavailable: 0
       maxSurge: 1
   {{- end }}
@@ -34,7 +34,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # Settings that do not reload take effect with new pods.
+        # Roll the pods when the config changes, since not all settings can be reloaded.
         checksum/config: {{ include "piko.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -127,7 +127,7 @@ spec:
             httpGet:
               path: /health
               port: http
-            {{- /* With --reuse-values, newer values are missing. */}}
+            {{- /* With --reuse-values, newer values may be unset. */}}
             {{- merge (deepCopy (.Values.startupProbe | default dict)) (dict "periodSeconds" 2 "failureThreshold" 60) | toYaml | nindent 12 }}
           readinessProbe:
             httpGet:
@@ -187,7 +187,7 @@ spec:
           secret:
             secretName: {{ . }}
             defaultMode: 0440
-            # Agents that have enrolled need no join key, so the Secret may be deleted.
+            # Enrolled agents no longer need the join key, so the Secret may be deleted.
             optional: true
             items:
               - key: {{ $.Values.enrollment.key | default "join-key" }}

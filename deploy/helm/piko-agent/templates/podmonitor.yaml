@@ -18,7 +18,7 @@ spec:
       path: /metrics
       interval: {{ .Values.podMonitor.interval }}
       relabelings:
-        # The operator puts the name of the port into this label, in place of Piko's endpoint.
+        # The operator sets this label to the port name, which would hide Piko's endpoint label.
         - action: labeldrop
           regex: endpoint
 {{- end }}

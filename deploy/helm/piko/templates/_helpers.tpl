@@ -17,7 +17,7 @@ app.kubernetes.io/name: {{ include "piko.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{/* The test pod is no node: Services, budgets and monitors must not select it. */}}
+{{/* Labels for the test pod, which Services, PodDisruptionBudgets and PodMonitors must not select. */}}
 {{- define "piko.testSelector" -}}
 app.kubernetes.io/name: {{ include "piko.name" . }}-test
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -45,13 +45,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Seconds of a duration such as 1m30s, rounded up; nothing where a variable gives it. */}}
+{{/* Converts a duration such as 1m30s to seconds, rounded up. Empty if it contains a variable. */}}
 {{- define "piko.seconds" -}}
 {{- $text := toString . -}}
 {{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
 {{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
 {{- if not (contains "$" $text) -}}
-{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
+{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is not a valid duration" $text) }}{{ end -}}
 {{- $seconds := 0.0 -}}
 {{- range regexFindAll $part $text -1 -}}
 {{- $count := regexReplaceAll $part . "${1}" | float64 -}}
@@ -61,7 +61,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Removes empty values (null) from a map: they stand for the default, as in the file. */}}
+{{/* Recursively removes null values from a map. As in a config file, null means the default. */}}
 {{- define "piko.dropNulls" -}}
 {{- range $key, $value := . -}}
 {{- if kindIs "invalid" $value -}}
@@ -72,9 +72,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* The settings of a node: what a cluster on Kubernetes needs, and then what the values say. */}}
+{{/* The node's config: the chart's defaults for Kubernetes, overridden by .Values.config. */}}
 {{- define "piko.config" -}}
-{{- $own := dict
+{{- $defaults := dict
   "cluster" (dict
     "join" (list (printf "%s-nodes" (include "piko.fullname" .)))
     "abort_if_join_fails" false
@@ -88,38 +88,38 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   "grace_period" "1m"
 -}}
 {{- if .Values.clusterSecret.enabled -}}
-{{- $_ := set $own.cluster "secret_file" "/etc/piko/cluster/cluster-secret" -}}
+{{- $_ := set $defaults.cluster "secret_file" "/etc/piko/cluster/cluster-secret" -}}
 {{- end -}}
 {{- with .Values.server.redirectPort -}}
-{{- $_ := set $own.proxy "redirect_addr" (printf ":%d" (int .)) -}}
+{{- $_ := set $defaults.proxy "redirect_addr" (printf ":%d" (int .)) -}}
 {{- end -}}
 {{- with .Values.server.dnsPort -}}
-{{- $_ := set $own "acme" (dict "dns" (dict "bind_addr" (printf ":%d" (int .)))) -}}
+{{- $_ := set $defaults "acme" (dict "dns" (dict "bind_addr" (printf ":%d" (int .)))) -}}
 {{- end -}}
 {{- if .Values.state.urlSecret -}}
-{{- $_ := set $own "state_url_file" "/etc/piko/database/url" -}}
+{{- $_ := set $defaults "state_url_file" "/etc/piko/database/url" -}}
 {{- end -}}
 {{- if eq (toString .Values.service.proxy.appProtocol) "kubernetes.io/h2c" -}}
 {{- if .Values.tls.proxySecret }}{{ fail "service.proxy.appProtocol: h2c has no TLS, but tls.proxySecret is set" }}{{ end -}}
-{{- $_ := set $own.proxy "http2" (dict "websocket" true) -}}
+{{- $_ := set $defaults.proxy "http2" (dict "websocket" true) -}}
 {{- end -}}
 {{- range $port := list "proxy" "upstream" "admin" -}}
 {{- if index $.Values.tls (printf "%sSecret" $port) -}}
-{{- $folder := printf "/etc/piko/tls/%s" $port -}}
-{{- $_ := set (index $own $port) "tls" (dict "cert" (printf "%s/tls.crt" $folder) "key" (printf "%s/tls.key" $folder)) -}}
+{{- $directory := printf "/etc/piko/tls/%s" $port -}}
+{{- $_ := set (index $defaults $port) "tls" (dict "cert" (printf "%s/tls.crt" $directory) "key" (printf "%s/tls.key" $directory)) -}}
 {{- end -}}
 {{- end -}}
-{{- $given := deepCopy (.Values.config | default dict) -}}
-{{- include "piko.dropNulls" $given -}}
-{{- toYaml (mergeOverwrite $own $given) -}}
+{{- $overrides := deepCopy (.Values.config | default dict) -}}
+{{- include "piko.dropNulls" $overrides -}}
+{{- toYaml (mergeOverwrite $defaults $overrides) -}}
 {{- end -}}
 
-{{/* The port of the Service for clients. */}}
+{{/* The port of the proxy Service. */}}
 {{- define "piko.proxyServicePort" -}}
 {{- int (.Values.service.proxy.port | default .Values.server.proxyPort) -}}
 {{- end -}}
 
-{{/* The numbers of config.proxy.tcp_ports, as a JSON list. */}}
+{{/* The port numbers in config.proxy.tcp_ports, as a JSON array. */}}
 {{- define "piko.tcpPorts" -}}
 {{- $numbers := list -}}
 {{- range dig "proxy" "tcp_ports" list (fromYaml (include "piko.config" .)) -}}
@@ -129,14 +129,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $number := trimPrefix ":" .bind_addr -}}
 {{- $taken := list (include "piko.proxyServicePort" $) (ternary "" "80" (empty $.Values.server.redirectPort)) (ternary "" "53" (empty $.Values.server.dnsPort)) -}}
 {{- if has $number (concat $taken $numbers) -}}
-{{- fail (printf "config.proxy.tcp_ports: the Service for clients has the port %s already" $number) -}}
+{{- fail (printf "config.proxy.tcp_ports: the proxy Service already has the port %s" $number) -}}
 {{- end -}}
 {{- $numbers = append $numbers $number -}}
 {{- end -}}
 {{- toJson $numbers -}}
 {{- end -}}
 
-{{/* How a Service is reached from outside, given its values. */}}
+{{/* Renders a Service's type and load balancer settings from its values. */}}
 {{- define "piko.exposure" -}}
 type: {{ .type }}
 {{- range $name := list "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
@@ -146,34 +146,34 @@ type: {{ .type }}
 {{- end }}
 {{- end -}}
 
-{{/* Not empty if the proxy port has automatic certificates. */}}
+{{/* Non-empty if the proxy port uses ACME certificates. */}}
 {{- define "piko.proxyAcme" -}}
 {{- if dig "proxy" "tls" "acme" false (fromYaml (include "piko.config" .)) }}true{{ end -}}
 {{- end -}}
 
-{{/* Seconds until a pod is killed; misuse does not render. */}}
+{{/* The pod's terminationGracePeriodSeconds. Rendering fails if the timeouts are inconsistent. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
 {{- $grace := include "piko.seconds" $config.grace_period -}}
 {{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
-{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to ten seconds more" -}}
+{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to its value plus 10 seconds" -}}
 {{- end -}}
 {{- $delay := include "piko.seconds" $config.shutdown.delay | int -}}
 {{- if and $grace (gt (mul 2 $delay) (int $grace)) -}}
 {{- fail (printf "config.shutdown.delay (%s) is more than half of config.grace_period (%s)" $config.shutdown.delay $config.grace_period) -}}
 {{- end -}}
-{{- $needed := add (int $grace) 10 -}}
-{{- $given := .Values.terminationGracePeriodSeconds -}}
-{{- if kindIs "invalid" $given -}}
-{{- $needed -}}
-{{- else if lt (int $given) (int $needed) -}}
-{{- fail (printf "terminationGracePeriodSeconds (%d) is less than config.grace_period and ten seconds (%d): pods would be killed with requests in flight" (int $given) (int $needed)) -}}
+{{- $required := add (int $grace) 10 -}}
+{{- $configured := .Values.terminationGracePeriodSeconds -}}
+{{- if kindIs "invalid" $configured -}}
+{{- $required -}}
+{{- else if lt (int $configured) (int $required) -}}
+{{- fail (printf "terminationGracePeriodSeconds (%d) is less than config.grace_period plus 10 seconds (%d): pods would be killed with requests in flight" (int $configured) (int $required)) -}}
 {{- else -}}
-{{- int $given -}}
+{{- int $configured -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Restricted pods: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
+{{/* Meets the "restricted" Pod Security Standard: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
 {{- define "piko.podSecurity" -}}
 {{- with .Values.podSecurityContext -}}
 {{ toYaml . }}

@@ -1,4 +1,4 @@
-{{- /* The same routes for clients and for agents. With --reuse-values, newer values are missing. */}}
+{{- /* Renders an Ingress and an HTTPRoute each for clients and agents. With --reuse-values, newer values may be unset. */}}
 {{- range $port := list "proxy" "upstream" }}
 {{- $isProxy := eq $port "proxy" }}
 {{- $suffix := ternary "" "-upstream" $isProxy }}
@@ -62,7 +62,7 @@ spec:
         - path:
             type: PathPrefix
             value: /
-      # Streams last as long as they last; Piko itself bounds the rest.
+      # Disable the request timeout, since streams can be long-lived. Piko enforces its own timeouts.
       timeouts:
         request: 0s
       backendRefs:

@@ -29,7 +29,7 @@ spec:
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:
-    # Tunnels cost memory and descriptors, not CPU.
+    # Scale on tunnels, which use memory and file descriptors rather than CPU.
     - type: Pods
       pods:
         metric:
@@ -39,7 +39,7 @@ spec:
           averageValue: {{ .Values.autoscaling.upstreamsPerNode | quote }}
   behavior:
     scaleDown:
-      # Each node that leaves moves its tunnels.
+      # Scale down slowly, because the tunnels of each removed node must reconnect.
       stabilizationWindowSeconds: 600
       policies:
         - type: Pods

@@ -9,6 +9,7 @@ data:
   server.yaml: |
     # piko server
     {{- include "piko.config" . | nindent 4 }}
-  # A lone node would wait for its own old address, which DNS still gives after the pod is replaced.
-  # Pods read this as a variable when they start, so a change of replicaCount replaces none of them.
+  # False for a single node, which would otherwise wait for its own old IP: DNS still returns it
+  # after the pod is replaced. Pods read this as an environment variable at startup, so changing
+  # replicaCount does not restart them.
   wait-for-silent: {{ or .Values.autoscaling.enabled (ne (int .Values.replicaCount) 1) | quote }}

@@ -64,7 +64,7 @@ spec:
         - port: {{ if include "piko.proxyAcme" . }}admin{{ else }}proxy{{ end }}
           protocol: TCP
     {{- if .Values.server.dnsPort }}
-    # The resolvers of a certificate authority have no known addresses.
+    # Open to all, because a CA's DNS resolvers have no fixed addresses.
     - ports:
         - port: dns
           protocol: TCP

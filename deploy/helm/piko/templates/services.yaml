@@ -1,4 +1,4 @@
-# How the nodes find each other, before they are ready.
+# Headless Service for peer discovery. It includes nodes that are not ready yet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -22,7 +22,7 @@ spec:
       targetPort: gossip-udp
       protocol: UDP
 ---
-# For clients.
+# The proxy Service, for clients.
 apiVersion: v1
 kind: Service
 metadata:
@@ -88,7 +88,7 @@ spec:
       protocol: UDP
     {{- end }}
 ---
-# For agents: WebSockets that stay open.
+# The upstream Service, for agents. It carries long-lived WebSockets.
 apiVersion: v1
 kind: Service
 metadata:
@@ -114,7 +114,7 @@ spec:
       protocol: TCP
       appProtocol: {{ ternary "kubernetes.io/wss" "kubernetes.io/ws" (ne .Values.tls.upstreamSecret "") }}
 ---
-# For operators.
+# The admin Service, for operators.
 apiVersion: v1
 kind: Service
 metadata:

@@ -29,7 +29,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # Settings that do not reload take effect with new pods.
+        # Roll the pods when the config changes, since not all settings can be reloaded.
         checksum/config: {{ include "piko.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -100,7 +100,7 @@ spec:
             - --config.path=/etc/piko/config/server.yaml
             - --cluster.node-id-prefix=$(POD_NAME)-
             {{- if and (not $gossip.advertise_addr) (regexMatch "^:[0-9]+$" $gossip.bind_addr) }}
-            # The brackets suit both families of addresses.
+            # The brackets work for both IPv4 and IPv6.
             - --cluster.gossip.advertise-addr=[$(POD_IP)]{{ $gossip.bind_addr }}
             {{- end }}
             {{- if .Values.state.enabled }}
@@ -125,7 +125,7 @@ spec:
                 configMapKeyRef:
                   name: {{ include "piko.fullname" . }}
                   key: wait-for-silent
-                  # After a rollback, the ConfigMap of an older chart lacks the key.
+                  # After a rollback, an older chart's ConfigMap may not have this key.
                   optional: true
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}

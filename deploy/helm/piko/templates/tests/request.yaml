@@ -1,5 +1,5 @@
-# Sends a request through the proxy Service. An endpoint without upstreams is what a cluster without
-# agents answers with: the request has come as far as a node.
+# Sends a request through the proxy Service. A cluster without agents responds with "no available
+# upstreams", which proves that the request reached a node.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -48,13 +48,13 @@ spec:
       env:
         - name: PROXY_URL
           {{- if include "piko.proxyAcme" . }}
-          # The proxy port has certificates for public names only, and may have none yet.
+          # Check the admin port instead: ACME certificates cover only public names and may not be issued yet.
           value: "{{ ternary "https" "http" (ne .Values.tls.adminSecret "") }}://{{ include "piko.fullname" . }}-admin:{{ .Values.server.adminPort }}/ready"
           {{- else }}
           value: "{{ ternary "https" "http" (ne .Values.tls.proxySecret "") }}://{{ include "piko.fullname" . }}-proxy:{{ include "piko.proxyServicePort" . }}/"
           {{- end }}
         {{- if or .Values.tls.proxySecret (and .Values.tls.adminSecret (include "piko.proxyAcme" .)) }}
-        # The certificate names the public host, not the Service.
+        # The certificate is for the public hostname, not the Service name.
         - name: NODE_TLS_REJECT_UNAUTHORIZED
           value: "0"
         {{- end }}
