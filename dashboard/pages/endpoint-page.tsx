@@ -181,7 +181,7 @@ function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
         <Replicas tunnels={tunnels} />
         <AllowList tunnels={tunnels} />
         <section class="card">
-          <h2>Connect to its targets</h2>
+          <h2>Access its targets</h2>
           <p class="label">All targets, through a SOCKS proxy at localhost:1080:</p>
           <ClientCommand of={(commands) => commands.socks(endpoint)} />
           {target !== undefined && (
