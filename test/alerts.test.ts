@@ -9,7 +9,7 @@ const RUNBOOKS = 'docs/manage/runbooks'
 const rules = alertRules()
 
 test.each(rules.map((rule) => [rule.alert, rule] as const))(
-  '%s says what happens, how bad it is, and which runbook helps',
+  'alert %s has a summary, a description, a severity and a runbook',
   (alert, rule) => {
     expect(rule.for).toMatch(/^\d+[smh]$/)
     expect(rule.labels).toEqual({ severity: expect.stringMatching(/^(critical|warning)$/) })
@@ -23,12 +23,12 @@ test.each(rules.map((rule) => [rule.alert, rule] as const))(
   },
 )
 
-test('every runbook belongs to an alert', () => {
+test('every runbook is linked from an alert', () => {
   const pages = readdirSync(RUNBOOKS).map((name) => `${RUNBOOKS}/${name}`)
   const linked = rules.map(({ annotations }) => annotations['runbook_url'] ?? '')
   expect(pages.toSorted()).toEqual(linked.toSorted())
 })
 
-test('the alerts ask for metrics that exist', () => {
+test('alert expressions only use metrics that exist', () => {
   expect(unknownMetrics(rules.map(({ expr }) => expr))).toEqual([])
 })

@@ -31,23 +31,23 @@ interface PodSpec {
   readonly containers: readonly { readonly image: string; readonly securityContext: object }[]
 }
 
-test.each([...chartFiles()])('%s is what npm run docs writes', (path, text) => {
+test.each([...chartFiles()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
-test.each(CHARTS)('chart $name has the version of the program', ({ name }) => {
+test.each(CHARTS)('chart $name has the same version as the package', ({ name }) => {
   const chart = parse(readFileSync(`deploy/helm/${name}/Chart.yaml`, 'utf8')) as object
   expect(chart).toMatchObject({ version, appVersion: version })
 })
 
-test.each(CHARTS)('chart $name: every value has a line of its own in the table', ({ name }) => {
+test.each(CHARTS)('chart $name: every documented value has a row in the README table', ({ name }) => {
   const values = readFileSync(`deploy/helm/${name}/values.yaml`, 'utf8')
   const comments = values.match(/^ *# -- /gm) ?? []
   const rows = readFileSync(`deploy/helm/${name}/README.md`, 'utf8').match(/^\| `/gm) ?? []
   expect(rows.length).toBe(comments.length)
 })
 
-test.each(['piko', 'piko-agent'])('pods of %s are restricted, and have time to end', (name) => {
+test.each(['piko', 'piko-agent'])('%s pods have a restricted security context and a 70 s termination grace period', (name) => {
   const pods = manifests(name).flatMap(({ spec }) => spec?.template?.spec ?? [])
   expect(pods).toHaveLength(1)
   for (const pod of pods) {
@@ -67,21 +67,21 @@ test.each(['piko', 'piko-agent'])('pods of %s are restricted, and have time to e
   }
 })
 
-test("the monitors drop the operator's label, which would hide Piko's endpoint", () => {
+test("PodMonitors drop the Prometheus Operator's endpoint label, which would shadow Piko's", () => {
   const monitors = manifests('monitoring').filter(({ kind }) => kind === 'PodMonitor')
   const relabelings = [{ action: 'labeldrop', regex: 'endpoint' }]
   const monitor = { spec: { podMetricsEndpoints: [{ relabelings }] } }
   expect(monitors).toMatchObject([monitor, monitor])
 })
 
-test.each(CHARTS)('the manifests have the alerts of chart $name as they are now', ({ name }) => {
+test.each(CHARTS)('the rendered manifests contain the current alert rules of chart $name', ({ name }) => {
   const alerts = parse(readFileSync(`deploy/helm/${name}/files/alerts.yaml`, 'utf8')) as object
   const rules = manifests('monitoring').filter(({ kind }) => kind === 'PrometheusRule')
   const rendered = rules.find(({ metadata }) => metadata.name === name)?.spec
   expect(rendered, 'run make chart').toEqual(alerts)
 })
 
-test('the settings that the chart gives a node are valid', () => {
+test('the server configuration that the chart renders is valid', () => {
   const [text = ''] = manifests('piko').flatMap(({ data }) => data?.['server.yaml'] ?? [])
   const folder = mkdtempSync(join(tmpdir(), 'piko-chart-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -270,7 +270,7 @@ function missing(table: string, root: Section, hasFlags = true): Row[] {
   })
 }
 
-test('every setting of the Go server is there, with its flag and its default', () => {
+test('every Go Piko server setting exists, with the same flag and default', () => {
   expect(rowsOf(SERVER).length).toBeGreaterThan(80)
   const items = missing(SERVER, serverConfig).map(({ path }) => path)
   // A list of sections has no flag; nor has it there.
@@ -278,13 +278,13 @@ test('every setting of the Go server is there, with its flag and its default', (
   expect(missing(TENANT, serverConfig.fields.upstream.fields.tenants.of, false)).toEqual([])
 })
 
-test('every setting of the Go agent is there', () => {
+test('every Go Piko agent setting exists', () => {
   expect(missing(AGENT, agentConfig)).toEqual([])
   expect(missing(AGENT + HTTP_LISTENER, agentHttpConfig)).toEqual([])
   expect(missing(YAML_LISTENER, agentConfig.fields.listeners.of, false)).toEqual([])
 })
 
-test('every setting of the Go forward is there', () => {
+test("every setting of Go Piko's forward command exists", () => {
   expect(missing(FORWARD, forwardConfig)).toEqual([])
   expect(missing(FORWARD, forwardTcpConfig)).toEqual([])
   expect(missing('addr\nendpoint_id', forwardConfig.fields.ports.of, false)).toEqual([])
@@ -387,7 +387,7 @@ test.each([
   ['agent http', AGENT + HTTP_LISTENER, agentHttpConfig],
   ['forward tcp', FORWARD, forwardTcpConfig],
 ] as const)(
-  'each flag and each key of %s sets what it names',
+  'each flag and YAML key of piko %s sets the corresponding setting',
   (_name, table, root) => {
     const rows = new Set(rowsOf(table).map(({ path }) => path))
     const leaves = [...leavesOf(root)].filter(
@@ -413,13 +413,13 @@ function load<Root extends Section>(root: Root, yaml: string) {
   return loadConfig(root, { file, expandEnv: true, env: { POD_NAME: 'piko-0' } })
 }
 
-test('the server’s file of the Go documentation loads', () => {
+test('the server config file from the Go Piko docs loads', () => {
   const { proxy, cluster } = load(serverConfig, DOCUMENTED_SERVER)
   expect(proxy).toMatchObject({ timeoutMs: 30_000, http: { readTimeoutMs: 10_000 } })
   expect(cluster.gossip).toMatchObject({ intervalMs: 100, maxPacketSize: 1_400 })
 })
 
-test('the agent’s file of the Go documentation loads', () => {
+test('the agent config file from the Go Piko docs loads', () => {
   const { listeners, connect } = load(agentConfig, DOCUMENTED_AGENT)
   expect(listeners).toMatchObject([
     { endpointId: 'my-endpoint', addr: 'localhost:3000', timeoutMs: 15_000 },
@@ -427,7 +427,7 @@ test('the agent’s file of the Go documentation loads', () => {
   expect(connect).toMatchObject({ url: 'http://localhost:8001', timeoutMs: 30_000 })
 })
 
-test('the forward’s file of the Go documentation loads', () => {
+test('the forward config file from the Go Piko docs loads', () => {
   const { ports, connect } = load(forwardConfig, DOCUMENTED_FORWARD)
   expect(ports).toMatchObject([{ addr: '3000', endpointId: 'my-endpoint' }])
   expect(connect).toMatchObject({ url: 'http://localhost:8000', timeoutMs: 30_000 })
@@ -436,7 +436,7 @@ test('the forward’s file of the Go documentation loads', () => {
 test.each([
   ['true', false],
   ['false', true],
-])('an early file’s access_log: %s loads', (written, disable) => {
+])('the legacy boolean form access_log: %s is still accepted', (written, disable) => {
   const server = load(serverConfig, EARLY_SERVER.replace(': true', `: ${written}`))
   expect(server.proxy.accessLog.disable).toBe(disable)
   const listener = `{ endpoint_id: e, addr: "3000", access_log: ${written} }`
@@ -447,11 +447,11 @@ test.each([
 test.each([
   ['the demo', 'cluster:\n  join:\n    - piko-1\n    - piko-2\n    - piko-3\n'],
   ['the chart', 'cluster:\n  node_id_prefix: ${POD_NAME}-\n  join:\n    - piko\n'],
-])('the file of %s loads', (_name, yaml) => {
+])('the config file from %s of Go Piko loads', (_name, yaml) => {
   expect(load(serverConfig, yaml).cluster.join.length).toBeGreaterThan(0)
 })
 
-test('a variable is expanded as the chart expects', () => {
+test('an environment variable in node_id_prefix is expanded, as the Helm chart requires', () => {
   const { cluster } = load(serverConfig, 'cluster:\n  node_id_prefix: ${POD_NAME}-\n')
   expect(cluster.nodeIdPrefix).toBe('piko-0-')
 })

@@ -22,11 +22,11 @@ function asSent(expression: string): string {
   return expression.replaceAll('$__rate_interval', '1m').replaceAll(/\$(\w+)/g, '$1')
 }
 
-test.each([...monitoringFiles()])('%s is what npm run docs writes', (path, text) => {
+test.each([...monitoringFiles()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
-test.each(dashboards)('dashboard %s is chosen, named and described', (_name, dashboard) => {
+test.each(dashboards)('dashboard %s has a description, a tag, and data source, job and instance variables', (_name, dashboard) => {
   expect(dashboard).toMatchObject({ editable: false, tags: ['piko'] })
   expect(dashboard.description).toBeTruthy()
   const [source, ...choices] = dashboard.templating.list ?? []
@@ -51,7 +51,7 @@ function expectChoice({ query, ...choice }: VariableModel): void {
 }
 
 test.each(panels.map((panel) => [panel.title, panel] as const))(
-  'panel "%s" has a description, a unit and the chosen data source',
+  'panel "%s" has a description and a unit, and uses the data source variable',
   (title, { description, datasource, fieldConfig, targets = [], type }) => {
     expect(title).not.toBe('')
     expect(description).toBeTruthy()
@@ -75,7 +75,7 @@ test.each(dashboards)(
   },
 )
 
-test.each(expressions)('a query of "%s" shows what the reader chose: %s', (_title, expression) => {
+test.each(expressions)('a query in panel "%s" filters by the selected job and instance: %s', (_title, expression) => {
   for (const { metric, matchers, range, function: called } of selectorsOf(asSent(expression))) {
     expect(matchers).toEqual(expect.arrayContaining(['job=~"job"', 'instance=~"instance"']))
     if (metric.endsWith('_total')) expect(called).toMatch(/^(rate|irate|increase)$/)
@@ -83,6 +83,6 @@ test.each(expressions)('a query of "%s" shows what the reader chose: %s', (_titl
   }
 })
 
-test('the dashboards ask for metrics that exist', () => {
+test('dashboard queries only use metrics that exist', () => {
   expect(unknownMetrics(expressions.map(([, expression]) => asSent(expression)))).toEqual([])
 })

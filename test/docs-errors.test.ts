@@ -26,7 +26,7 @@ function sourceOf(folders: readonly string[]): string {
     .join('\n')
 }
 
-test('errors.md has every error response of the program, with its status', () => {
+test('errors.md lists every predefined error response with its status code', () => {
   const responses = [...Object.values(ERROR_REPLIES), ...Object.values(DENIALS)]
   const missing = responses.filter(
     ({ status, error }) => !page.includes(`| ${status} \`${error}\` |`),
@@ -34,7 +34,7 @@ test('errors.md has every error response of the program, with its status', () =>
   expect(missing).toEqual([])
 })
 
-test('errors.md has the errors that the proxy port and the upstream port add', () => {
+test('errors.md lists every error string in the proxy port and upstream port code', () => {
   const literals = sourceOf(PORT_FOLDERS).matchAll(
     /(?:\berror: |badRequest\(|(?:requestError|refusal)\(\d+, )'([^']+)'/g,
   )
@@ -43,7 +43,7 @@ test('errors.md has the errors that the proxy port and the upstream port add', (
   expect(errors.filter((text) => !listed.includes(text))).toEqual([])
 })
 
-test('errors.md has no error that the program does not write', () => {
+test('every error listed in errors.md exists in the source', () => {
   const source = sourceOf(['src'])
   const parts = listed.flatMap((text) => text.split('…'))
   expect(listed.length).toBeGreaterThan(20)

@@ -40,7 +40,7 @@ function exists(path: string, page: string): boolean {
   return places.some((place) => existsSync(place))
 }
 
-test('paths that the documents name exist', () => {
+test('every file path mentioned in the docs exists', () => {
   const named =
     /^(?:(?:src|test|docs|deploy|scripts|benchmarks|examples|assets)\/[\w./@-]+|[\w./-]+\.ts)$/
   const missing = [...pages].flatMap(([path, page]) =>
@@ -51,7 +51,7 @@ test('paths that the documents name exist', () => {
   expect(missing).toEqual([])
 })
 
-test('names of code in ARCHITECTURE, CONTRIBUTING and the READMEs of src exist', () => {
+test('identifiers mentioned in ARCHITECTURE, CONTRIBUTING and the src READMEs exist in the code', () => {
   const code = tracked
     .filter((path) => path.endsWith('.ts'))
     .map((path) => readFileSync(path, 'utf8'))
@@ -80,7 +80,7 @@ function rowsAndFolders(text: string, folder: RegExp): [string[], string[]] {
 test.each([
   ['ARCHITECTURE', part(architecture, 'Map'), /^(src\/((net|server)\/)?|(?!src\/))\w[\w-]*(?=\/)/],
   ['the tests', pages.get('test/README.md') ?? '', /^test\/[\w-]+(?=\/)/],
-])('the map of %s has one line for each folder', (_, text, folder) => {
+])('the directory table for %s has exactly one row per directory', (_, text, folder) => {
   const [rows, folders] = rowsAndFolders(text, folder)
   expect(rows).toEqual(folders)
 })

@@ -82,15 +82,15 @@ function anchors(page: string): Set<string> {
   )
 }
 
-test.each([...sdkDocuments()])('%s is what npm run docs writes', (path, text) => {
+test.each([...sdkDocuments()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
-test.each([...referenceFiles()])('docs/reference/%s is what npm run docs writes', (name, text) => {
+test.each([...referenceFiles()])('docs/reference/%s matches the output of npm run docs', (name, text) => {
   expect(readFileSync(join('docs/reference', name), 'utf8')).toBe(text)
 })
 
-test('links between the documents lead somewhere', () => {
+test('the docs have no broken relative links or anchors', () => {
   const broken = [...pages].flatMap(([path, page]) =>
     Array.from(page.matchAll(/\]\(([^)\s]+)\)/g), ([, target = '']) => target)
       .filter((target) => !/^[a-z]+:/.test(target))
@@ -105,7 +105,7 @@ test('links between the documents lead somewhere', () => {
   expect(broken).toEqual([])
 })
 
-test('commands in the documents are commands, and their flags exist', () => {
+test('piko commands in the docs use existing subcommands and flags', () => {
   const wrong = [...pages].flatMap(([path, page]) =>
     codeBlocks(page, 'sh')
       .join('\n')
@@ -124,7 +124,7 @@ test('commands in the documents are commands, and their flags exist', () => {
   expect(wrong).toEqual([])
 })
 
-test('files in the documents that have variables are started so that these are replaced', () => {
+test('pages whose config files use environment variables mention --config.expand-env', () => {
   const silent = [...pages].flatMap(([path, page]) => {
     const hasVariables = codeBlocks(page, 'yaml').some((yaml) => yaml.includes('${'))
     return hasVariables && !page.includes('--config.expand-env') ? [path] : []
@@ -132,7 +132,7 @@ test('files in the documents that have variables are started so that these are r
   expect(silent).toEqual([])
 })
 
-test('flags that the documents name exist', () => {
+test('every flag mentioned in the docs exists', () => {
   const own = ['README.md', 'SECURITY.md', ...tracked('docs/*.md')]
   const unknown = own.flatMap((path) => {
     const named = (pages.get(path) ?? '').matchAll(/`(--[a-z][a-z.-]*[a-z])[` =]/g)
@@ -144,7 +144,7 @@ test('flags that the documents name exist', () => {
   expect(unknown.filter((place) => !/benchmarks|simulat/.test(place))).toEqual([])
 })
 
-test('configuration files in the documents are valid', () => {
+test('config file examples in the docs are valid', () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-docs-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   // test/guides checks these together with the file of `piko init`.
@@ -170,7 +170,7 @@ test('configuration files in the documents are valid', () => {
   expect(files.length).toBeGreaterThan(1)
 })
 
-test('metrics.md names every metric that there is, and no other', () => {
+test('metrics.md lists exactly the metrics that the code registers', () => {
   const code = sources.map((path) => readFileSync(path, 'utf8')).join('\n')
   const carried = ['request', 'connection'].flatMap((what) => {
     const family = readFileSync(`src/metrics/${what}-metrics.ts`, 'utf8')

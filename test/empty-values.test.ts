@@ -84,7 +84,7 @@ function accepted(settings, formsFor, give = given) {
 }
 
 describe('settings and flags', () => {
-  test('each text, list and table says what an empty value means', () => {
+  test('every optional string and list setting declares how an empty value is treated', () => {
     const silent = [...SETTINGS].filter(([setting]) => {
       const { ifEmpty, required } = setting.options
       const canBeEmpty = isText(setting) || setting.node === 'list' || setting.node === 'items'
@@ -94,14 +94,14 @@ describe('settings and flags', () => {
     expect(SETTINGS.size).toBeGreaterThan(400)
   })
 
-  test('what restricts is never empty by accident', () => {
+  test('a security-relevant setting rejects values that look accidentally empty', () => {
     const guarded = [...declared('deliberate'), ...declared('refused')]
     expect(accepted(guarded, (setting) => formsOf(setting).accidents)).toEqual([])
     const withFlags = guarded.filter(([{ node }]) => node === 'field' || node === 'list')
     expect(accepted(withFlags, () => ['', ' ', ',', ' , '], flagged)).toEqual([])
   })
 
-  test('a file can say that it wants no value, unless that is refused', () => {
+  test('a config file may set an explicitly empty value, unless the setting forbids it', () => {
     expect(accepted(declared('refused'), (setting) => formsOf(setting).stated)).toEqual([])
     for (const [setting, name] of declared('deliberate')) {
       const { config } = read(section({ it: setting }), {})
@@ -111,7 +111,7 @@ describe('settings and flags', () => {
     }
   })
 
-  test('a harmless setting that is empty is accepted, and has its default', () => {
+  test('a setting that is safe to leave empty accepts an empty value and uses its default', () => {
     for (const [setting, name] of declared('harmless')) {
       if (setting.options.required === true) continue
       const { config } = read(section({ it: setting }), {})
@@ -126,7 +126,7 @@ describe('settings and flags', () => {
     }
   })
 
-  test('what is required, and a number, a switch or a choice, takes no empty text', () => {
+  test('required, numeric, boolean and enum settings reject an empty string', () => {
     const never = [...SETTINGS].filter(
       ([setting]) => setting.options.required || (setting.node === 'field' && !isText(setting)),
     )
@@ -134,7 +134,7 @@ describe('settings and flags', () => {
     expect(accepted(never, () => [''], flagged)).toEqual([])
   })
 
-  test('an empty environment variable counts as not set, unless the setting restricts', () => {
+  test('an empty environment variable counts as unset, but is an error for a security-relevant setting', () => {
     const ofVariables = [...SETTINGS.keys()].filter(({ options }) => options.variable)
     expect(ofVariables).not.toEqual([])
     const guarded = text({ help: '', variable: 'A', ifEmpty: 'deliberate' })
@@ -158,7 +158,7 @@ describe('settings and flags', () => {
     ['token create', 'sub endpoints listen connect targets tenant'],
     ['token inspect a', 'key key-file'],
     ['status endpoints', 'config.path'],
-  ])('piko %s refuses an empty %s', async (line, flags) => {
+  ])('piko %s rejects an empty value for each of these flags: %s', async (line, flags) => {
     for (const flag of flags.split(' ')) {
       const { code, stderr } = await runPiko([...line.split(' '), `--${flag}`, ''])
       expect([code, stderr]).toEqual([2, expect.stringContaining(`--${flag} is empty`)])
@@ -166,7 +166,7 @@ describe('settings and flags', () => {
   })
 })
 
-describe('the file of a server', () => {
+describe('empty values in the server config file', () => {
   const rule = (settings) => `proxy: {access: [{endpoint: wiki, ${settings}}]}`
   const mapping = (settings) =>
     `upstream: {auth: {issuers: [{issuer: "https://a", audience: b, mappings: [{${settings}}]}]}}`
@@ -192,25 +192,25 @@ describe('the file of a server', () => {
     mapping('claims: {sub: ci, ref: "${UNSET}"}'),
     mapping('claims: {sub: ci}, listen: ["${UNSET}*"]'),
     mapping('claims: {sub: ci}, tenant: "${UNSET}"'),
-  ])('%s is refused', (yaml) => {
+  ])('%s is rejected', (yaml) => {
     expect(read(serverConfig, { yaml }).refused).toMatch(/empty|no value/)
   })
 
   test.each(['allow: []', 'allow: ', 'allow: ["${UNSET}"]', 'audiences: [], users_file: ""'])(
-    'a rule with %s admits nobody',
+    'an access rule with %s allows nobody',
     (settings) => {
       expect(read(serverConfig, { yaml: rule(settings) }).config.proxy.access[0].allow).toEqual([])
     },
   )
 
-  test('an endpoint that may be meant as a list gets a warning', () => {
+  test('an access rule endpoint that looks like a space-separated list causes a warning', () => {
     const warnings = []
     const content = { text: 'proxy: {access: [{endpoint: wiki www}, {endpoint: a}]}' }
     loadConfig(serverConfig, { file: 'a.yaml', content, onWarning: (it) => warnings.push(it.text) })
     expect(warnings).toEqual([expect.stringContaining('the one id "wiki www"')])
   })
 
-  test('what config check prints can be read again, also that of 0.3.0', () => {
+  test('the output of config check loads as a config file, including the output of 0.3.0', () => {
     const { config } = read(serverConfig, { yaml: rule('allow: [public]') })
     const again = read(serverConfig, { yaml: resolvedYaml(serverConfig, config) })
     expect(again.config.proxy).toEqual(config.proxy)
@@ -225,7 +225,7 @@ describe('the file of a server', () => {
   })
 })
 
-describe('the API', () => {
+describe('empty values in the admin API', () => {
   /** Each member of a body, at any depth. */
   function* membersOf(schema, at) {
     for (const [name, member] of Object.entries(schema.properties ?? {})) {
@@ -238,18 +238,18 @@ describe('the API', () => {
   const takes = (schema, value) => valueError(schema, value, 'it') === undefined
   const EMPTY = { string: ['', ' '], array: [[], ['']], object: [{}, { a: [] }, { a: [''] }] }
 
-  test('all that a request carries says what an empty value means', () => {
+  test('every query parameter and request body declares how empty values are treated', () => {
     const inputs = OPERATIONS.flatMap(({ id, query = {}, body }) =>
       Object.entries({ ...query, ...(body && { body }) }).map(([name, it]) => [id, name, it]),
     )
     expect(inputs.filter(([, , { isInput }]) => !isInput)).toEqual([])
   })
 
-  test('null is no value of any member', () => {
+  test('no request body property accepts null', () => {
     expect(MEMBERS.filter(([, schema]) => takes(schema, null))).toEqual([])
   })
 
-  test('these members of bodies take an empty value, and all others refuse it', () => {
+  test('only the listed request body properties accept an empty value', () => {
     const names = MEMBERS.filter(
       ([, schema]) => !schema.properties && EMPTY[schema.type]?.some((it) => takes(schema, it)),
     ).map(([name]) => name)
@@ -281,7 +281,7 @@ describe('the API', () => {
     )
   })
 
-  test('an empty query parameter is refused by its kind, or accepted as its schema says', () => {
+  test('an empty query parameter is rejected exactly when its schema rules it out', () => {
     for (const { id, query = {}, scope } of OPERATIONS) {
       for (const [name, member] of Object.entries(query)) {
         const { type, enum: words, format, pattern, minLength, minItems } = member.json

@@ -23,13 +23,13 @@ test.each([
   [32, 100],
   [24, 100],
   [24, 0],
-])('withoutSignature: %i bytes of names and %i of signature leave the names', (names, signed) => {
+])('withoutSignature: keeps a %i-byte string table and strips a %i-byte signature', (names, signed) => {
   expect(withoutSignature(executable(names, signed))).toEqual(executable(names, 0))
 })
 
 test.each([
   [Buffer.from('\u007FELF'), 'not a 64-bit Mach-O file'],
   [Buffer.concat([executable(32, 100), words(0)]), 'the signature does not end __LINKEDIT'],
-])('withoutSignature: it refuses a file that it would damage (%#)', (file, reason) => {
+])('withoutSignature: rejects a file that it would corrupt (%#)', (file, reason) => {
   expect(() => withoutSignature(file)).toThrow(reason)
 })

@@ -11,11 +11,11 @@ test.each(MUTANTS)('mutants: $name can be applied to $file', (mutant) => {
   expect(mutant.tests).not.toEqual([])
 })
 
-test('mutants: every mutant has a name of its own', () => {
+test('mutants: every mutant has a unique name', () => {
   expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length)
 })
 
-test('mutants: a search text that matches twice, or never, is an error', () => {
+test('mutants: a search string that does not match exactly once is an error', () => {
   const mutant = { name: 'f', file: 'x.ts', search: 'a', replace: 'b', why: '', tests: [] }
   expect(mutate('cat', mutant)).toBe('cbt')
   expect(() => mutate('data', mutant)).toThrow('f: its search text matches 2')

@@ -169,7 +169,7 @@ const AT_THE_GUARDS = [
   { ...QUIET, cancelsPerTurn: 120 },
 ]
 
-test('no client or service ends a session, or hurts a request of another', () => {
+test("no client or service behaviour closes a shared session or disrupts another client's request", () => {
   const examples = AT_THE_GUARDS.map((scenario) => [scenario])
   fc.assert(
     fc.property(scenarios, (scenario) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RecordingLogger } from './support/recording-logger.ts'
 
-test('children write into the same list, with their subsystem and fields', () => {
+test("child loggers record into the parent's entries, with their subsystem and fields", () => {
   const logger = new RecordingLogger()
   logger.info('started')
   logger.child('proxy', { node: 'n1' }).child('access').warn('slow', { status: 504 })

@@ -5,7 +5,7 @@ import { planOf } from '../benchmarks/scaling-plan.ts'
 
 const coresOf = (count: number) => Array.from({ length: count }, (_, core) => core)
 
-test('bench:scaling: on 64 cores the node has up to half, and shares none', () => {
+test('bench:scaling: on 64 cores, the node gets up to 32 dedicated cores', () => {
   const plans = planOf(coresOf(64))
   expect(plans.map(({ workers }) => workers)).toEqual([1, 2, 4, 8, 16, 32])
   for (const { workers, node, others, isShared } of plans) {
@@ -14,14 +14,14 @@ test('bench:scaling: on 64 cores the node has up to half, and shares none', () =
   }
 })
 
-test('bench:scaling: on 2 cores there are two numbers, and the second shares its cores', () => {
+test('bench:scaling: on 2 cores, it plans 1 worker on a dedicated core and 2 workers on shared cores', () => {
   expect(planOf([4, 5])).toEqual([
     { workers: 1, node: [4], others: [5], isShared: false },
     { workers: 2, node: [4, 5], others: [4, 5], isShared: true },
   ])
 })
 
-test('bench:scaling: numbers that the machine cannot measure are refused', () => {
+test('bench:scaling: rejects a single-core machine, and more workers than cores', () => {
   expect(() => planOf([0])).toThrow('needs two processor cores')
   expect(() => planOf(coresOf(4), [5])).toThrow('--workers takes numbers from 1 to 4')
 })

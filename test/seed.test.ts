@@ -7,7 +7,7 @@ import { readSeed } from './support/seed.ts'
 const atImport = Math.random()
 
 // The other tests run this file again, and make these two fail.
-test.each(['first', 'second'])('seed: the %s test draws numbers of its own', (name) => {
+test.each(['first', 'second'])('seed: the %s test draws random numbers of its own', (name) => {
   const drawn = [atImport, Math.random(), ...fc.sample(fc.double(), 3)]
   expect(drawn[1]).not.toBe(atImport)
   if (process.env['PIKO_SHOW_DRAWN'] !== undefined) throw new Error(`${name}: ${drawn.join(' ')}`)
@@ -24,7 +24,7 @@ async function failedRun(pattern: string, seed: string | undefined) {
   }
 }
 
-test('seed: a failed run prints a seed that repeats a test, also without the others', async () => {
+test('seed: a failed run prints a seed that reproduces a test, even when the test runs alone', async () => {
   const fresh = await failedRun('numbers of its own', undefined)
   expect(fresh).toEqual({ seed: expect.any(String), drawn: expect.any(String) })
   const [again, other] = await Promise.all([
@@ -35,6 +35,6 @@ test('seed: a failed run prints a seed that repeats a test, also without the oth
   expect(other.drawn).not.toBe(fresh.drawn)
 })
 
-test.each(['', 'abc', '-1', '1.5', '2147483648'])('seed: "%s" is refused', (text) => {
+test.each(['', 'abc', '-1', '1.5', '2147483648'])('seed: rejects the invalid PIKO_SEED "%s"', (text) => {
   expect(() => readSeed(text)).toThrow('PIKO_SEED takes a whole number below 2147483648')
 })

@@ -20,7 +20,7 @@ test.each([
       /<Repetition>\s*<Interval>PT1M<\/Interval>\s*<\/Repetition>/,
     ],
   ],
-])('deploy/%s keeps the program running', (path, settings) => {
+])('deploy/%s makes the service manager keep Piko running', (path, settings) => {
   const text = readFileSync(`deploy/${path}`, 'utf8')
   for (const setting of settings) expect(text).toMatch(setting)
 })
@@ -40,7 +40,7 @@ test.each([
     commandLine: 'agent start --config.path /etc/piko/agent-%i.yaml',
     access: ['StateDirectory=piko-agent-%i'],
   },
-])('$file is the unit of piko install; vitest --update writes it', async (unit) => {
+])('$file matches the unit that piko install generates (regenerate with vitest --update)', async (unit) => {
   const text = unitFile({ ...unit, gracePeriodMs: 60_000 })
   await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
 })

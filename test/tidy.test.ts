@@ -39,7 +39,7 @@ test('lines fit in 100 columns', () => {
   expect(placesOf(/^(?!import ).{101,}$/)).toEqual([])
 })
 
-test('file names are kebab-case and name a concept', () => {
+test('file names are kebab-case and not generic (utils, helpers, types)', () => {
   const vague = /^(utils?|helpers?|common|misc|types|constants|shared)\b/
   const bad = typescript.filter((path) => {
     const name = basename(path)
@@ -50,7 +50,7 @@ test('file names are kebab-case and name a concept', () => {
   expect(bad).toEqual([])
 })
 
-test('every source file is reached from the program or a test', () => {
+test('every source file is an entry point or is imported by another file', () => {
   const reached = new Set(['src/main.ts', 'src/sdk/index.ts'])
   for (const [path, source] of sources) {
     for (const match of source.matchAll(/(?:from|import)\s*\(?\s*'(\.[^']+)'/g)) {
@@ -61,7 +61,7 @@ test('every source file is reached from the program or a test', () => {
   expect(dead.filter((path) => !reached.has(path))).toEqual([])
 })
 
-test('every rule about layers is about files that exist', async () => {
+test('every path pattern in the dependency-cruiser rules matches an existing file', async () => {
   const path = '../.dependency-cruiser.cjs'
   const { default: rules } = (await import(path)) as { default: { forbidden: LayerRule[] } }
   const missing = rules.forbidden.flatMap(({ name, from, to }) =>
@@ -97,23 +97,23 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\binterface I[A-Z]\w+/, 'no I-prefix'],
 ]
 
-test.each(BANNED)('%s is not written: %s', (pattern) => {
+test.each(BANNED)('the source never contains the banned pattern %s: %s', (pattern) => {
   expect(placesOf(pattern)).toEqual([])
 })
 
-test('tests wait for events, never for time to pass', () => {
+test('tests do not sleep, and do not use .skip, .only or .todo', () => {
   expect(
     placesOf(/\bsleep\(|(?<!socket\.)setTimeout\(|timers\/promises|\.(skip|only|todo)\(/, isTest),
   ).toEqual([])
 })
 
-test('no conflict of a merge is committed', () => {
+test('no file contains merge conflict markers', () => {
   const text = files.filter((path) => !/\.(png|ico)$/.test(path))
   const found = text.filter((path) => /^(<{7}|>{7}) /m.test(readFileSync(path, 'utf8')))
   expect(found).toEqual([])
 })
 
-test("no path of somebody's machine is written down", () => {
+test("no file contains a path inside a developer's home directory", () => {
   const text = files.filter((path) => !path.startsWith('test/tidy') && !/\.(png|ico)$/.test(path))
   const found = text.filter((path) => /\/(home|root|Users)\/\w/.test(readFileSync(path, 'utf8')))
   expect(found).toEqual([])

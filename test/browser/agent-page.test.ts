@@ -6,7 +6,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoChromium())
 
-test('The page in a browser shows a request and sends it again', async () => {
+test("the agent's web page shows a request and can replay it", async () => {
   const agent = await startInspected()
   const dashboard = await openDashboard(agent.url)
   const { page } = dashboard

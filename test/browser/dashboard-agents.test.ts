@@ -24,7 +24,7 @@ async function openAgents({ addresses }) {
   return dashboard
 }
 
-test('An agent is added with the command of the page, approved, removed and cleared', async () => {
+test('an agent is enrolled with the command shown on the page, then approved, removed and cleared', async () => {
   const dashboard = await openAgents(await startEnrollingNode())
   const { page } = dashboard
   const button = (name: string) => page.getByRole('button', { name, exact: true })
@@ -69,7 +69,7 @@ test('An agent is added with the command of the page, approved, removed and clea
   expect(dashboard.faults).toEqual([])
 })
 
-test('A node that hands out the program shows the line that installs a network', async () => {
+test('with downloads enabled, the page shows the install command for a network agent', async () => {
   const flags = ['--downloads.enabled', '--upstream.public-url=https://piko.example.com/']
   const dashboard = await openAgents(await startEnrollingNode('n1', flags))
   const { page } = dashboard
@@ -85,7 +85,7 @@ test('A node that hands out the program shows the line that installs a network',
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
 })
 
-test('What an agent claims stays text, and its label finds it and its endpoint', async () => {
+test("HTML in an agent's name and labels is escaped, and clicking a label filters agents and endpoints", async () => {
   const node = await startServer()
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
   await listenOn('shop', { url, name: HOSTILE, labels: { note: HOSTILE } })
@@ -124,7 +124,7 @@ async function enrollWaiting(node, names, terms = {}) {
 
 const statesOf = async ({ api }) => (await api.get('listAgents')).agents.map(({ state }) => state)
 
-test('Many agents are approved and removed at once, and each failure is named', async () => {
+test('agents can be approved and removed in bulk, and each failure is listed', async () => {
   const node = await startEnrollingNode()
   await enrollWaiting(node, ['pump-10', 'pump-9', 'pump-2'])
   const dashboard = await openAgents(node)
@@ -159,7 +159,7 @@ test('Many agents are approved and removed at once, and each failure is named', 
   expect(dashboard.faults).toEqual([])
 })
 
-test('A change to many agents stops when the node no longer responds', async () => {
+test('a bulk action on agents stops when the node stops responding', async () => {
   const node = await startEnrollingNode()
   await enrollWaiting(
     node,
@@ -175,7 +175,7 @@ test('A change to many agents stops when the node no longer responds', async () 
   expect(await page.getByLabel('Choose all shown').isChecked()).toBe(true)
 })
 
-test('The join keys are listed with their use, and a deleted one admits nobody', async () => {
+test('join keys are listed with their use count, and a deleted key can no longer enroll agents', async () => {
   const node = await startEnrollingNode()
   await enrollWaiting(node, ['pump-1'])
   const key = await makeJoinKey(node, { names: 'valve-*', uses: 5, labels: { note: HOSTILE } })
@@ -194,7 +194,7 @@ test('The join keys are listed with their use, and a deleted one admits nobody',
   expect(dashboard.faults).toEqual([])
 })
 
-test('A token that reads sees agents, keys and endpoints without any control', async () => {
+test('a read-only token shows agents, join keys and endpoints without any action buttons', async () => {
   const key = makeSigningKey('HS256')
   const node = await startEnrollingNode('n1', [`--admin.auth.hmac-secret-key=${key.verifier}`])
   const authorization = `Bearer ${await signToken(key, { piko: { admin: 'write' } })}`
@@ -220,7 +220,7 @@ test('A token that reads sees agents, keys and endpoints without any control', a
   }
 })
 
-test('Labels are edited for one agent and for many, and the others stay', async () => {
+test('labels can be edited for one agent or in bulk, and unedited labels are kept', async () => {
   const node = await startEnrollingNode()
   const key = await makeJoinKey(node, { uses: 2, labels: { fleet: 'pumps', site: 'north' } })
   const token = enrollAt(node.url, 'pump-1', key)
@@ -257,7 +257,7 @@ test('Labels are edited for one agent and for many, and the others stay', async 
   expect(dashboard.faults).toEqual([])
 })
 
-test('A waiting agent shows what its log says, and only that key is approved', async () => {
+test('a pending agent shows the key fingerprint that it logs, and approval applies only to that key', async () => {
   const node = await startEnrollingNode()
   const key = await makeJoinKey(node, { uses: 2, approve: true })
   const ask = async () => enrollAt(node.url, 'pump-1', key)().catch(({ message }) => message)

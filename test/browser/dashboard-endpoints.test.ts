@@ -17,7 +17,7 @@ skipTestsIf(whyNoChromium())
 
 const HOSTILE = `<img src=x onerror="document.title='taken over'">`
 
-test('An endpoint whose name is HTML stays text on every page', async () => {
+test('HTML in an endpoint name is escaped on every page', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => void response.end())
   await startAgent(node.addresses.upstream, service, { endpointId: HOSTILE })
@@ -32,7 +32,7 @@ test('An endpoint whose name is HTML stays text on every page', async () => {
   expect(faults).toEqual([])
 })
 
-test('Of 10,000 endpoints the page loads forty, and the server searches them', async () => {
+test('with 10,000 endpoints, the list loads 40 rows and searches on the server', async () => {
   const node = await startServer()
   await startCrowdedNode(node.addresses.gossip, 10_000)
   const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints`
@@ -45,7 +45,7 @@ test('Of 10,000 endpoints the page loads forty, and the server searches them', a
   expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringContaining('crowd')])
 })
 
-test('An endpoint is blocked and served again, and a tunnel moves, by a click', async () => {
+test('the endpoint page can disconnect a tunnel, and block and unblock the endpoint', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => void response.end())
   await startAgent(node.addresses.upstream, service)
@@ -68,7 +68,7 @@ test('An endpoint is blocked and served again, and a tunnel moves, by a click', 
   await expect.poll(status).toBe(200)
 })
 
-test.each([false, true])('A change has a warning unless it is on a disk (%s)', async (isSaved) => {
+test.each([false, true])('the dashboard warns about a change unless it was persisted (persisted: %s)', async (isSaved) => {
   const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
   const service = await HttpService.start((_request, response) => void response.end())
   await startAgent(node.addresses.upstream, service)
@@ -92,7 +92,7 @@ test.each([false, true])('A change has a warning unless it is on a disk (%s)', a
   await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
 })
 
-test('A network shows its replicas, lists and services, whose commands work', async () => {
+test("the network page shows replicas, allowlists and services, and a service's connect command works", async () => {
   const node = await startServer()
   const { upstream, admin } = node.addresses
   const service = await HttpService.start((_request, response) => void response.end('orders'))
@@ -151,7 +151,7 @@ test('A network shows its replicas, lists and services, whose commands work', as
   expect(dashboard.faults).toEqual([])
 })
 
-test('The page of an endpoint shows its TCP ports, and closes one by a click', async () => {
+test("the endpoint page lists the endpoint's TCP ports and can close one", async () => {
   const { port } = await freePorts('port')
   const fixed = [{ bind_addr: '127.0.0.1:0', endpoint: ENDPOINT }]
   const proxy = { tcp_port_range: `${port}-${port}`, tcp_ports: fixed }

@@ -15,7 +15,7 @@ skipTestsIf(whyNoChromium())
 
 const SECRET = 'planted-secret'
 
-test('Requests appear as they end, without their secrets, and can be saved', async () => {
+test('completed requests appear live with secrets redacted, and can be saved as HAR', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => {
     response.writeHead(200, { 'set-cookie': `sid=${SECRET}`, 'content-type': 'text/plain' })
@@ -90,7 +90,7 @@ async function savedHar(page: Page): Promise<string> {
   return readFileSync(await download.path(), 'utf8')
 }
 
-test('A capture is started on the page of the endpoint, and shows no secrets', async () => {
+test('a capture started from the endpoint page records requests with secrets redacted', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => {
     response.writeHead(500, { 'set-cookie': `sid=${SECRET}`, 'x-served-by': 'vm1' })
@@ -143,7 +143,7 @@ test('A capture is started on the page of the endpoint, and shows no secrets', a
   expect(faults).toEqual([])
 })
 
-test('A capture has the bodies where the node records them, as text and not as HTML', async () => {
+test('with body recording enabled, a capture shows bodies as escaped text', async () => {
   const node = await startServer(['--admin.inspector.bodies=true'])
   const service = await HttpService.start((_request, response) => {
     response.end('<img src=x onerror="document.title=1">')
@@ -168,7 +168,7 @@ test('A capture has the bodies where the node records them, as text and not as H
   expect(faults).toEqual([])
 })
 
-test('A filter of the address names the requests that are shown', async () => {
+test('query parameters in the page URL filter the request list', async () => {
   const node = await startServer()
   const base = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/requests`
   const { page } = await openDashboard(`${base}?endpoint=wanted&status=5xx`)

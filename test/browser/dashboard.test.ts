@@ -35,7 +35,7 @@ const PAGES = [
 
 const dashboardOf = ({ port }: { readonly port: number }) => `http://127.0.0.1:${port}/ui/`
 
-test('First start: the commands of the page lead to the first response', async () => {
+test('the getting-started commands shown on a fresh node lead to a successful request', async () => {
   const node = await startServer()
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
   const commands = page.locator('.command code')
@@ -56,7 +56,7 @@ test('First start: the commands of the page lead to the first response', async (
     .toContain('docker-compose.yaml')
 })
 
-test('The pages need nothing from elsewhere, break no policy, and can be read by all', async () => {
+test('every page works behind a path prefix, with no external resources, CSP violations or accessibility errors', async () => {
   const [node] = (await startCluster(2, { flags: SECRET })) as [ClusterMember]
   const service = await HttpService.start((_request, response) => void response.end())
   await startAgent(node.addresses.upstream, service)
@@ -74,7 +74,7 @@ test('The pages need nothing from elsewhere, break no policy, and can be read by
   expect(dashboard.faults).toEqual([])
 })
 
-test('A node that is killed changes its card without a reload', async () => {
+test('the card of a killed node shows it as unreachable without a page reload', async () => {
   const first = await startNodeProcess('n1')
   const join = `--cluster.join=127.0.0.1:${first.gossip.port}`
   const second = await startNodeProcess('n2', [join])
@@ -86,7 +86,7 @@ test('A node that is killed changes its card without a reload', async () => {
   expect(await card.getAttribute('data-status')).toBe('unreachable')
 })
 
-test('A node is drained from the page under load, and no request fails', async () => {
+test('draining a node from the dashboard under load fails no request', async () => {
   const nodes = (await startCluster(2, { flags: SECRET })) as [ClusterMember, ClusterMember]
   const [first, second] = nodes
   const service = await HttpService.start((_request, response) => void response.end('whole'))
@@ -121,7 +121,7 @@ test('A node is drained from the page under load, and no request fails', async (
   expect(count).toBeGreaterThan(10)
 })
 
-test('A port with keys asks for a token, and says why it refuses one', async () => {
+test('with admin auth, the dashboard asks for a token, reports an invalid one and respects read-only scope', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
   const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/nodes`)
@@ -143,7 +143,7 @@ test('A port with keys asks for a token, and says why it refuses one', async () 
   await page.getByRole('button', { name: 'Drain' }).waitFor()
 })
 
-test('admin.ui turns the dashboard off', async () => {
+test('admin.ui=false disables the dashboard', async () => {
   const node = await startServer(['--admin.ui=false'])
   expect((await fetch(dashboardOf(node.addresses.admin))).status).toBe(404)
 })
@@ -153,7 +153,7 @@ function shell(command: string): RunningProgram {
   return new RunningProgram([], {}, ['sh', '-c', `exec ${command}`])
 }
 
-test("A service's 500s are not well, and the Security page begins with open ports", async () => {
+test("the overview reports a service's 500s as failures, and the Security page lists open ports first", async () => {
   const node = await startServer(['--upstream.bind-addr=:0'])
   const service = await HttpService.start(
     (_request, response) => void response.writeHead(500).end(),
@@ -176,7 +176,7 @@ test("A service's 500s are not well, and the Security page begins with open port
   expect(await page.locator('main h2').first().innerText()).toBe('Who may use the ports')
 })
 
-test('A stored rule that is invalid is a problem, and the Security page says why', async () => {
+test('an invalid stored access rule is shown as a problem, and the Security page gives the reason', async () => {
   const node = await startServer()
   // Without an endpoint, the overview shows the first steps.
   const service = await HttpService.start((_request, response) => void response.end())
@@ -193,7 +193,7 @@ test('A stored rule that is invalid is a problem, and the Security page says why
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
 })
 
-test('Only a certificate that has not expired can be revoked', async () => {
+test('the Revoke button is only shown for certificates that have not expired', async () => {
   const node = await startServer()
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
   // No authority issues a certificate that has expired.
@@ -208,7 +208,7 @@ test('Only a certificate that has not expired can be revoked', async () => {
   expect(await page.getByRole('row', { name: 'old.example' }).innerText()).not.toContain('Revoke')
 })
 
-test('A port without keys that is open to other machines shows no controls', async () => {
+test('the dashboard is read-only on an unauthenticated admin port that is not bound to loopback', async () => {
   const node = await startServer(['--admin.bind-addr=:0'])
   const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/nodes`)
   expect(await page.getByText('Read-only').getAttribute('title')).toContain('admin.auth')

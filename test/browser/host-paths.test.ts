@@ -20,7 +20,7 @@ const script = (word: string): string => `
   const socket = new WebSocket('ws://' + location.host + '/api/live')
   socket.onmessage = ({ data }) => (document.body.innerHTML = '<h1>${word} ' + path + data)`
 
-test('a page of Vite calls its API, reloads live, and logs in below another path', async () => {
+test('with path routing on one host, a Vite app calls its API and hot-reloads, and login works under another path', async () => {
   const root = mkdtempSync(join(tmpdir(), 'vite-'))
   writeFileSync(join(root, 'index.html'), '<script type="module" src="/main.js"></script>')
   writeFileSync(join(root, 'main.js'), script('first'))

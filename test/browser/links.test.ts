@@ -35,7 +35,7 @@ async function startScene(service) {
 
 const sees = async (page, name) => page.getByRole('heading', { name, exact: true }).waitFor()
 
-test('links: one from another site opens Vite with live reload, and nothing else', async () => {
+test('share links: a link clicked on another site opens a Vite app with hot reload, but no other endpoint', async () => {
   const root = mkdtempSync(join(tmpdir(), 'piko-vite-'))
   const show = (text) =>
     writeFileSync(join(root, 'main.js'), `document.querySelector('h1').textContent = '${text}'`)
@@ -76,7 +76,7 @@ const WORKER = `addEventListener('fetch', (event) => {
   event.respondWith(new Response('<h1>cached</h1>', { headers }))
 })`
 
-test('links: a new one gets past the service worker of an ended session', async () => {
+test("share links: a new link bypasses the service worker left by a revoked link's session", async () => {
   const service = await HttpService.start(({ url }, response) => {
     if (url === '/sw.js') response.writeHead(200, { 'content-type': 'text/javascript' }).end(WORKER)
     else response.writeHead(200, { 'content-type': 'text/html' }).end('<h1>live</h1>')

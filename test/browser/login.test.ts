@@ -30,7 +30,7 @@ async function openWebSocket(url: string): Promise<string> {
   return Promise.race([opened.then(() => 'open'), globalThis.closing.then(() => 'refused')])
 }
 
-test('login: it begins at one node, ends at another, and outlasts all of them', async () => {
+test('login: a login started on one node completes on another, and the session survives replacing every node', async () => {
   const scene = await LoginScene.start()
   const page = await openPage()
   let node = await scene.startNode()
@@ -56,7 +56,7 @@ test('login: it begins at one node, ends at another, and outlasts all of them', 
   await sees(page, 'Sign-in not available')
 })
 
-test('login: two tabs log in at once, and abandoned attempts leave one cookie', async () => {
+test('login: two tabs can log in concurrently, and abandoned attempts leave only one cookie', async () => {
   const scene = await LoginScene.start()
   await scene.startNode()
   const first = await openPage()
@@ -74,7 +74,7 @@ test('login: two tabs log in at once, and abandoned attempts leave one cookie', 
   expect(tabs.map((tab) => tab.url())).toEqual(urls)
 })
 
-test('login: a wrong group, a logout, a sibling endpoint and a revocation', async () => {
+test('login: denies a user in the wrong group and requests from a sibling endpoint; logout and revocation end the session', async () => {
   const scene = await LoginScene.start()
   const node = await scene.startNode()
   const page = await openPage()
@@ -110,10 +110,10 @@ test('login: a wrong group, a logout, a sibling endpoint and a revocation', asyn
 })
 
 const WORKERS = {
-  'passes pages on': 'fetch(request)',
-  'passes them on with options': "fetch(request, { cache: 'no-cache' })",
-  'passes them on with other headers': "fetch(new Request(request, { headers: { a: 'b' } }))",
-  'loads them by their URL': 'fetch(request.url)',
+  'forwards navigations': 'fetch(request)',
+  'forwards navigations with options': "fetch(request, { cache: 'no-cache' })",
+  'forwards navigations with other headers': "fetch(new Request(request, { headers: { a: 'b' } }))",
+  'refetches navigations by URL': 'fetch(request.url)',
 }
 
 /** Alice is logged in to an app whose worker responds to navigations with `response`. */
@@ -139,7 +139,7 @@ async function openApp(response: string, access?: object[]) {
 }
 
 test.each(Object.entries(WORKERS))(
-  'login: an app whose worker %s finds back',
+  'login: an app whose service worker %s returns to its URL after login',
   async (_, response) => {
     // The worker stays in place, as its script needs no login.
     const { scene, page } = await openApp(response, [
@@ -156,7 +156,7 @@ test.each(Object.entries(WORKERS))(
   },
 )
 
-test('login: an app whose worker serves all pages finds back, and keeps its data', async () => {
+test('login: an app whose service worker serves every page returns to its URL after login and keeps localStorage', async () => {
   const shell = "new Response('<h1>Shell</h1>', { headers: { 'content-type': 'text/html' } })"
   const { scene, page } = await openApp(shell)
   await page.context().clearCookies()
@@ -183,7 +183,7 @@ test('login: an app whose worker serves all pages finds back, and keeps its data
   expect(page.url()).toBe(scene.url('wiki', '/next'))
 })
 
-test('login: a form without a session gets a page that offers the login', async () => {
+test('login: submitting a form without a session shows a page with a sign-in link', async () => {
   const { scene, page } = await openApp('fetch(request)', [
     { endpoint: 'wiki', path: '/sw.js', allow: ['public'] },
     { endpoint: 'wiki', allow: ['login'] },
@@ -207,7 +207,7 @@ test('login: a form without a session gets a page that offers the login', async 
   expect(page.url()).toBe(url)
 })
 
-test('login: after a logout, a user who shortens the URL of the provider stays out', async () => {
+test('login: after logout, removing prompt and max_age from the IdP URL does not skip reauthentication', async () => {
   const scene = await LoginScene.start()
   await scene.startNode()
   const page = await openPage()
@@ -225,7 +225,7 @@ test('login: after a logout, a user who shortens the URL of the provider stays o
   await sees(page, 'Hello bob')
 })
 
-test('admin.login: the dashboard signs in, returns to its page, and signs out', async () => {
+test('admin.login: the dashboard signs in, returns to the requested page, and signs out', async () => {
   const scene = await LoginScene.start()
   await scene.startNode({ admin: { login: scene.adminLogin } })
   scene.provider.users.carol = { groups: ['guests'] }

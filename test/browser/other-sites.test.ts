@@ -58,7 +58,7 @@ async function startNode(): Promise<RunningServer> {
   return node
 }
 
-test('a page of another origin reads no service and takes no endpoint', async () => {
+test('a cross-origin page can neither open a TCP connection to a service nor register a listener', async () => {
   const node = await startNode()
   const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}/`)
@@ -67,7 +67,7 @@ test('a page of another origin reads no service and takes no endpoint', async ()
   expect(node.log.count('upstream connected')).toBe(1)
 })
 
-test('nor at ports with tokens, which a page has no way to send', async () => {
+test('a cross-origin page is also rejected by ports that require a token', async () => {
   const node = await startServer(KEYS)
   const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}/`)
@@ -75,7 +75,7 @@ test('nor at ports with tokens, which a page has no way to send', async () => {
   expect(await opens(page, listenerRoute(node))).toBe('refused')
 })
 
-test('a page whose name resolves to the node reads nothing of admin', async () => {
+test('a DNS rebinding page cannot read status or metrics from the admin port', async () => {
   const node = await startServer()
   const { port } = node.addresses.admin
   const page = await openPage()
@@ -88,7 +88,7 @@ test('a page whose name resolves to the node reads nothing of admin', async () =
   expect(await statusFor('/status/cluster/nodes')).toBe(200)
 })
 
-test('a page of the port’s own host opens both routes', async () => {
+test('a same-origin page can open both the TCP route and the listener route', async () => {
   const node = await startNode()
   const page = await openPage()
   await page.goto(`http://localhost:${node.addresses.proxy.port}/`)

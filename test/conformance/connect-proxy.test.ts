@@ -77,7 +77,7 @@ test('dialWebSocket: connects through the proxy with credentials', async () => {
   expect(proxy.requests[0]).toMatchObject({ method: 'CONNECT', url: `127.0.0.1:${port}` })
 })
 
-test('dialWebSocket: TLS ends at the target, not at the proxy', async () => {
+test('dialWebSocket: TLS terminates at the target, not at the proxy', async () => {
   const authority = new TestAuthority()
   const { cert, key } = readCertificate(authority.issue())
   const port = await startTarget(createTlsServer({ cert, key }))
@@ -98,7 +98,7 @@ test('dialWebSocket: a host in NO_PROXY is dialled directly', async () => {
   expect(proxy.requests).toHaveLength(0)
 })
 
-test('dialWebSocket: the error of a refusing proxy has no credentials', async () => {
+test('dialWebSocket: the error for a 407 from the proxy does not leak credentials', async () => {
   const proxy = await startConnectProxy()
   const url = `http://me:secret@127.0.0.1:${proxy.port}`
   const failure = await greeting({ target: 'ws://127.0.0.1:1', proxy: url }).catch(
@@ -111,7 +111,7 @@ test('dialWebSocket: the error of a refusing proxy has no credentials', async ()
   })
 })
 
-test('dialWebSocket: the error of an unreachable proxy names it', async () => {
+test('dialWebSocket: the error for an unreachable proxy includes the proxy address', async () => {
   const free = createServer()
   const port = await listening(free)
   free.close()
@@ -120,7 +120,7 @@ test('dialWebSocket: the error of an unreachable proxy names it', async () => {
   ).rejects.toMatchObject({ code: 'network', message: `no answer from proxy 127.0.0.1:${port}` })
 })
 
-test('dialWebSocket: uses the proxy of the environment', async () => {
+test('dialWebSocket: uses the proxy from HTTP_PROXY', async () => {
   const port = await startTarget()
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', proxy.url)
@@ -128,7 +128,7 @@ test('dialWebSocket: uses the proxy of the environment', async () => {
   expect(proxy.requests).toHaveLength(1)
 })
 
-test('dialWebSocket: a proxy in the settings overrides the environment', async () => {
+test('dialWebSocket: a configured proxy overrides HTTP_PROXY', async () => {
   const port = await startTarget()
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:1')
@@ -136,7 +136,7 @@ test('dialWebSocket: a proxy in the settings overrides the environment', async (
   expect(await greeting({ target, proxy: proxy.url })).toBe('hello')
 })
 
-test('dialWebSocket: the timeout error of a proxy names it', async () => {
+test('dialWebSocket: the error for a proxy timeout includes the proxy address', async () => {
   const port = await listening(createNetServer())
   vi.stubEnv('ALL_PROXY', `http://me:secret@127.0.0.1:${port}`)
   await expect(greeting({ target: 'ws://piko.test:8001', timeoutMs: 50 })).rejects.toMatchObject({
@@ -145,7 +145,7 @@ test('dialWebSocket: the timeout error of a proxy names it', async () => {
   })
 })
 
-test('dialWebSocket: the timeout error of a server behind a proxy names both', async () => {
+test('dialWebSocket: the error for a server timeout behind a proxy includes both addresses', async () => {
   const port = await listening(createNetServer())
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', proxy.url)
@@ -156,7 +156,7 @@ test('dialWebSocket: the timeout error of a server behind a proxy names both', a
   })
 })
 
-test('dialWebSocket: the error of an invalid proxy names its variable', async () => {
+test('dialWebSocket: the error for an invalid proxy URL names the environment variable', async () => {
   vi.stubEnv('HTTP_PROXY', 'socks5://127.0.0.1:1080')
   await expect(greeting({ target: 'ws://piko.test:8001' })).rejects.toMatchObject({
     code: 'proxy',

@@ -86,7 +86,7 @@ const span: fc.Arbitrary<Span> = fc.record({
   error: fc.option(text, { nil: undefined }),
 })
 
-test('OtlpSpans: a collector reads the same as from OpenTelemetry’s SDK', () => {
+test("OtlpSpans: encoded spans decode to the same data as the OpenTelemetry SDK's output", () => {
   fc.assert(
     fc.property(fc.array(span, { minLength: 1, maxLength: 5 }), attributes, (spans, resource) => {
       const origin = { resource, version: '1.2.3' }

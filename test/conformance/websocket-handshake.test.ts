@@ -48,12 +48,12 @@ async function ask(kind: Kind, request: string): Promise<{ answer: string; opene
   return { answer: await peer.head(), opened }
 }
 
-describe.each(KINDS)('%s accepts', (kind) => {
+describe.each(KINDS)('server handshake (%s implementation)', (kind) => {
   test.each([
     ['the sample handshake of RFC 6455 §1.3', {}],
-    ['tokens in any case and among others', { Upgrade: 'WebSocket', Connection: 'close, uPgRaDe' }],
+    ['mixed-case tokens and token lists', { Upgrade: 'WebSocket', Connection: 'close, uPgRaDe' }],
     ['offers of extensions and subprotocols, which it ignores', OFFERS],
-  ] as const)('%s', async (_name, changes) => {
+  ] as const)('accepts %s', async (_name, changes) => {
     const { answer, opened } = await ask(kind, requestHead(changes))
     expect(answer).toMatch(/^HTTP\/1\.1 101 /)
     expect(answer).toMatch(/^upgrade: websocket$/im)
@@ -68,7 +68,7 @@ describe.each(KINDS)('%s accepts', (kind) => {
     ['no key', { 'Sec-WebSocket-Key': '' }],
     ['a key of 15 bytes', { 'Sec-WebSocket-Key': 'AAAAAAAAAAAAAAAAAAAA' }],
     ['two keys', { 'Sec-WebSocket-Key': `${SAMPLE_KEY}\r\nSec-WebSocket-Key: ${SAMPLE_KEY}` }],
-  ])('refuses %s with 400', async (_name, changes) => {
+  ])('rejects a handshake that has %s with 400', async (_name, changes) => {
     const { answer, opened } = await ask(kind, requestHead(changes))
     expect(answer).toMatch(/^HTTP\/1\.1 400 /)
     expect(opened).toBe(0)
@@ -80,9 +80,9 @@ const OFFERS = {
   'Sec-WebSocket-Protocol': '',
 }
 
-describe('own accept', () => {
+describe("Piko's server handshake", () => {
   test.each(['12', '8', '', '13, 12'])(
-    'refuses version "%s" with 426 and its own',
+    'rejects WebSocket version "%s" with 426 and advertises version 13',
     async (version) => {
       const { answer, opened } = await ask('own', requestHead({ 'Sec-WebSocket-Version': version }))
       expect(answer).toMatch(/^HTTP\/1\.1 426 Upgrade Required/)
@@ -95,13 +95,13 @@ describe('own accept', () => {
   test.each([
     ['another method', 'POST / HTTP/1.1'],
     ['HTTP/1.0', 'GET / HTTP/1.0'],
-  ])('refuses %s with 400', async (_name, line) => {
+  ])('rejects a handshake that uses %s with 400', async (_name, line) => {
     const { answer, opened } = await ask('own', requestHead({}, line))
     expect(answer).toMatch(/^HTTP\/1\.1 400 /)
     expect(opened).toBe(0)
   })
 
-  test('chooses no subprotocol', async () => {
+  test('does not select a subprotocol', async () => {
     const { answer } = await ask('own', requestHead({ 'Sec-WebSocket-Protocol': 'chat' }))
     expect(answer).toMatch(/^HTTP\/1\.1 101 /)
     expect(answer).not.toMatch(/^sec-websocket-protocol:/im)
@@ -148,8 +148,8 @@ async function dialFailure(...args: Parameters<typeof dial>): Promise<DialError>
 const jsonAnswer = (status: string, body: string): string =>
   `HTTP/1.1 ${status}\r\ncontent-length: ${body.length}\r\n\r\n${body}`
 
-describe('dials', () => {
-  test.each(['http:', 'ws:'])('a %s URL, with its path, query and headers', async (protocol) => {
+describe('client handshake', () => {
+  test.each(['http:', 'ws:'])('dials a %s URL and sends its path, query and headers', async (protocol) => {
     let request = ''
     const url = await rawServer((head) => answerHead((request = head)))
     url.protocol = protocol
@@ -170,14 +170,14 @@ describe('dials', () => {
     ['404 Not Found', '{"error":7}', '404: Not Found'],
     ['200 OK', '', '200: OK'],
     ['301 Moved Permanently', '', '301: Moved Permanently'],
-  ])('and reports %s %s', async (status, body, message) => {
+  ])('reports the status and message of the response %s %s', async (status, body, message) => {
     const url = await rawServer(() => jsonAnswer(status, body))
     const error = await dialFailure(url)
     expect(error).toMatchObject({ code: 'status', status: Number.parseInt(status, 10), message })
   })
 
   // Load balancers without a node respond so: they keep the connection for further requests.
-  test('and closes the connection of a refusal that leaves it open', async () => {
+  test('closes the connection after an error response that keeps it alive', async () => {
     const url = await rawServer(() => jsonAnswer('503 Service Unavailable', '{}'))
     const error = await dialFailure(url)
     expect(error).toMatchObject({ code: 'status', status: 503 })
@@ -185,7 +185,7 @@ describe('dials', () => {
     if (!socket.readableEnded) await once(socket.resume(), 'end')
   })
 
-  test('and reads only the start of an endless refusal', async () => {
+  test('reads only the start of an oversized error response body', async () => {
     const url = await rawServer(
       () => `HTTP/1.1 500 No\r\ncontent-length: 9999999\r\n\r\n${'x'.repeat(9_000)}`,
     )
@@ -198,14 +198,14 @@ describe('dials', () => {
     ['an upgrade to another protocol', { Upgrade: 'h2c' }],
     ['an extension', { 'Sec-WebSocket-Extensions': 'permessage-deflate' }],
     ['a subprotocol', { 'Sec-WebSocket-Protocol': 'chat' }],
-  ])('and refuses %s', async (_name, changes) => {
+  ])('rejects a 101 response with %s', async (_name, changes) => {
     const url = await rawServer((request) => answerHead(request, changes))
     const error = await dialFailure(url)
     expect(error.code).toBe('network')
     expect(error.status).toBeUndefined()
   })
 
-  test('and fails on a closed port', async () => {
+  test('fails with a network error when the port is closed', async () => {
     const url = await rawServer(() => '')
     await Promise.all(
       servers.splice(0).map(async (server) => new Promise((resolve) => server.close(resolve))),
@@ -215,7 +215,7 @@ describe('dials', () => {
     expect(error.cause).toBeInstanceOf(Error)
   })
 
-  test('and fails if the connection ends without a response', async () => {
+  test('fails with a network error when the connection closes without a response', async () => {
     const url = await rawServer((_request, peer) => {
       peer.socket.destroy()
       return ''
@@ -223,12 +223,12 @@ describe('dials', () => {
     expect((await dialFailure(url)).code).toBe('network')
   })
 
-  test('and gives up after the timeout', async () => {
+  test('fails with a network error after the timeout', async () => {
     const url = await rawServer(() => '')
     expect((await dialFailure(url, { timeoutMs: 20 })).code).toBe('network')
   })
 
-  test('and stops when its signal is aborted, before and during the dial', async () => {
+  test('aborts when its signal fires, before or during the dial', async () => {
     const abort = new AbortController()
     const url = await rawServer(() => {
       abort.abort()
@@ -240,12 +240,12 @@ describe('dials', () => {
   })
 })
 
-test('dialWebSocket: refuses a 101 without an upgrade', async () => {
+test('dialWebSocket: rejects a 101 response without Connection: upgrade', async () => {
   const url = await rawServer((request) => answerHead(request, { Connection: '' }))
   expect((await dialFailure(url)).code).toBe('network')
 })
 
-test('WebSocketTransport: reports a close before `start` after it', async () => {
+test('WebSocketTransport: a close that happens before `start` is reported after `start`', async () => {
   const peers: RawPeer[] = []
   const url = await rawServer((request, peer) => {
     peers.push(peer)
@@ -264,7 +264,7 @@ test('WebSocketTransport: reports a close before `start` after it', async () => 
   expect(probe.calls).toEqual(['started', 'closed'])
 })
 
-test('acceptWebSocket: drops a refused client that does not close', async () => {
+test('acceptWebSocket: disconnects a rejected client that keeps the connection open', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   const server = createHttpServer()
   servers.push(server)

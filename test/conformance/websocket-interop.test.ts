@@ -92,8 +92,8 @@ async function heard(peer: WebSocket, byteLength: number): Promise<Buffer> {
   return Buffer.concat(parts)
 }
 
-describe.each(ROLES)('own framing as %s with ws as its peer', (role) => {
-  test('transfers bytes in both directions for any messages', async () => {
+describe.each(ROLES)("Piko's WebSocket framing as %s against the ws package", (role) => {
+  test('transfers messages of arbitrary size in both directions', async () => {
     const { probe, peer } = await interop(role)
     const length = fc.oneof(
       fc.integer({ min: 1, max: 400 }),
@@ -121,7 +121,7 @@ describe.each(ROLES)('own framing as %s with ws as its peer', (role) => {
     expect(payload.toString()).toBe('are you there')
   })
 
-  test('either side can close in order', async () => {
+  test('either side can close the connection cleanly', async () => {
     const ours = await interop(role)
     const left = once(ours.peer, 'close')
     ours.probe.transport.close()
@@ -135,7 +135,7 @@ describe.each(ROLES)('own framing as %s with ws as its peer', (role) => {
     expect(await theirs.probe.closed()).toBeUndefined()
   })
 
-  test('refuses a text message with code 1003', async () => {
+  test('rejects a text message with close code 1003', async () => {
     const { probe, peer } = await interop(role)
     peer.send('hello')
     expect((await once(peer, 'close'))[0]).toBe(1003)
@@ -149,7 +149,7 @@ describe.each(ROLES)('own framing as %s with ws as its peer', (role) => {
   })
 })
 
-test('WebSocketTransport: pings of a peer that does not read use no memory', async () => {
+test('WebSocketTransport: does not buffer pongs for a peer that sends pings but does not read', async () => {
   const { probe, peer } = await interop('server')
   peer.pause()
   // Slightly fewer than the limit per second. Their pongs would be 100 KB.

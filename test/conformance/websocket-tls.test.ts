@@ -55,23 +55,23 @@ async function dial(port: number, tls: ClientTlsOptions): Promise<string> {
 const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string])[] = [
   ['a trusted certificate', local, trusted, 'open'],
   [
-    'an unknown authority',
+    'an unknown CA',
     local,
     { rootCas: stranger.pem },
     'wss://localhost: its certificate is signed by an authority that is not trusted here; ' +
       'name that as root CA',
   ],
-  ['an unknown authority without verification', local, { insecureSkipVerify: true }, 'open'],
+  ['an unknown CA and verification disabled', local, { insecureSkipVerify: true }, 'open'],
   ['an expired certificate', expired, trusted, 'wss://localhost: its certificate has expired'],
   [
-    'a certificate of another name',
+    'a certificate for another hostname',
     elsewhere,
     trusted,
     'wss://localhost: its certificate is for DNS:piko.example, IP Address:192.0.2.1, ' +
       'not for localhost',
   ],
-  ['another name that is expected', elsewhere, { ...trusted, serverName: 'piko.example' }, 'open'],
-  ['an address that is expected', elsewhere, { ...trusted, serverName: '192.0.2.1' }, 'open'],
+  ['serverName set to a hostname', elsewhere, { ...trusted, serverName: 'piko.example' }, 'open'],
+  ['serverName set to an IP address', elsewhere, { ...trusted, serverName: '192.0.2.1' }, 'open'],
   [
     'a server that requires a client certificate',
     { ...local, ...mutual },
@@ -94,12 +94,12 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
   ],
 ]
 
-describe('dialWebSocket over TLS to', () => {
-  test.each(CASES)('%s', async (_name, server, client, expected) => {
+describe('dialWebSocket over TLS', () => {
+  test.each(CASES)('connects or explains the failure with %s', async (_name, server, client, expected) => {
     expect(await dial(await serve(server), client)).toBe(expected)
   })
 
-  test('a port without TLS', async () => {
+  test('explains the failure when the port does not speak TLS', async () => {
     const server = createHttpServer()
     onTestFinished(() => void server.close())
     const port = await listenLocally(server)

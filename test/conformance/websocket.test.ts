@@ -65,12 +65,12 @@ const ACCEPTED: readonly Accepted[] = [
     ),
   },
   {
-    name: 'messages without bytes',
+    name: 'empty messages',
     frames: [binary(NONE), binary(text('a')), binary(NONE), binary(text('b')), binary(NONE)],
     bytes: text('ab'),
   },
   {
-    name: 'fragments, those without bytes among them',
+    name: 'a fragmented message with empty fragments',
     frames: [
       binary(NONE, { fin: false }),
       continued(text('one'), false),
@@ -147,19 +147,19 @@ const REFUSED: readonly Denied[] = [
   },
   { name: 'a ping of 126 bytes', frames: [ping('x'.repeat(126))], closeCode: 1002 },
   {
-    name: 'a short length in 16 bits',
+    name: 'a non-minimal 16-bit length',
     frames: [binary(pattern(125), { lengthForm: 16 })],
     closeCode: 1002,
     wsAccepts: true,
   },
   {
-    name: 'a 16-bit length in 64 bits',
+    name: 'a non-minimal 64-bit length',
     frames: [binary(pattern(65_535), { lengthForm: 64 })],
     closeCode: 1002,
     wsAccepts: true,
   },
   {
-    name: 'a close of one byte',
+    name: 'a one-byte close payload',
     frames: [{ opcode: OP.close, payload: text('x') }],
     closeCode: 1002,
   },
@@ -188,7 +188,7 @@ const REFUSED: readonly Denied[] = [
   }),
 ]
 
-describe.each(SUBJECTS)('$kind as $role', (subject) => {
+describe.each(SUBJECTS)('WebSocket implementation $kind in the $role role', (subject) => {
   const masked = subject.role === 'client'
 
   test.each(ACCEPTED)('accepts $name', async ({ frames, bytes, pongs = [] }) => {
@@ -210,7 +210,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
   })
 
   test.each(REFUSED.filter(({ wsAccepts }) => subject.kind === 'own' || wsAccepts !== true))(
-    'refuses $name with $closeCode',
+    'rejects $name with close code $closeCode',
     async ({ frames, closeCode }) => {
       const { probe, peer } = await pairOf(subject)
       peer.send(...frames)
@@ -218,21 +218,21 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     },
   )
 
-  test('refuses a frame that is masked against its role with 1002', async () => {
+  test("rejects a frame with the wrong masking for the peer's role with close code 1002", async () => {
     const { probe, peer } = await pairOf(subject)
     peer.send(binary(text('x'), { mask: peer.mask === undefined ? [1, 2, 3, 4] : undefined }))
     expect(await refusal({ probe, peer })).toEqual({ closeCode: 1002, masked })
     expect(probe.received.length).toBe(0)
   })
 
-  test('delivers the bytes before a violation in the same chunk, and none after it', async () => {
+  test('delivers the data that precedes a protocol violation in the same chunk, and nothing after it', async () => {
     const { probe, peer } = await pairOf(subject)
     peer.send(binary(text('good')), binary(text('bad'), { rsv: 4 }), binary(text('late')))
     expect(await refusal({ probe, peer })).toEqual({ closeCode: 1002, masked })
     expect(probe.received.toString()).toBe('good')
   })
 
-  test('delivers the same bytes for any frames and chunks', async () => {
+  test('delivers the same bytes regardless of fragmentation and TCP chunking', async () => {
     const message = fc.record({
       payload: fc.uint8Array({ maxLength: 600 }),
       cuts: fc.array(fc.nat(600), { maxLength: 3 }),
@@ -264,7 +264,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     )
   })
 
-  test('delivers bytes that follow the handshake after `start`', async () => {
+  test('buffers frames that arrive with the handshake until `start` is called', async () => {
     const mask = subject.role === 'server' ? [5, 6, 7, 8] : undefined
     const encoder = (await pairOf(subject)).peer
     const frames = [binary(pattern(3_000), { mask }), binary(text('!'), { mask })]
@@ -276,7 +276,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
   })
 
   test.each([1, 125, 126, 65_535, 65_536, 262_156])(
-    'sends %i bytes in pieces, masked according to its role',
+    'sends %i bytes from several buffers, and masks frames only as a client',
     async (length) => {
       const { probe, peer } = await pairOf(subject)
       const bytes = pattern(length)
@@ -292,7 +292,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     },
   )
 
-  test('reports unsent bytes of a peer that does not read, and `drained` after them', async () => {
+  test('reports buffered bytes while the peer is not reading, and calls `drained` once they are flushed', async () => {
     const { probe, peer } = await pairOf(subject)
     peer.socket.pause()
     let sent = 0
@@ -314,7 +314,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     [1000, ''],
     [1001, 'going'],
     [undefined, ''],
-  ] as const)('answers Close %s %s and treats it as an orderly end', async (code, reason) => {
+  ] as const)('echoes a Close frame (code %s, reason "%s") and treats it as a clean close', async (code, reason) => {
     const { probe, peer } = await pairOf(subject)
     peer.send({ opcode: OP.close, payload: code === undefined ? NONE : closeBody(code, reason) })
     const answer = await peer.nextFrame()
@@ -326,7 +326,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(await probe.closed()).toBeUndefined()
   })
 
-  test.each([1011, 1014, 3000, 4999])('Close %i is an error of the peer', async (code) => {
+  test.each([1011, 1014, 3000, 4999])('reports a Close frame with code %i as a peer error', async (code) => {
     const { probe, peer } = await pairOf(subject)
     peer.send({ opcode: OP.close, payload: closeBody(code, 'grüße') })
     expect((await peer.nextFrame())?.opcode).toBe(OP.close)
@@ -336,7 +336,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(cause?.message).toContain(`${code}: grüße`)
   })
 
-  test('closes with 1000 after the sent bytes, and delivers nothing after it', async () => {
+  test('close() flushes pending data, sends a Close frame and delivers no further data', async () => {
     const { probe, peer } = await pairOf(subject)
     probe.send(pattern(200_000))
     probe.transport.close()
@@ -350,7 +350,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(probe.received.length).toBe(0)
   })
 
-  test('ignores calls after the end', async () => {
+  test('ignores calls after the connection has closed', async () => {
     const { probe, peer } = await pairOf(subject)
     peer.socket.resetAndDestroy()
     await probe.closed()
@@ -360,7 +360,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(probe.calls.filter((call) => call === 'closed')).toHaveLength(1)
   })
 
-  test('drops a peer that never answers its Close', async () => {
+  test('disconnects a peer that never replies to the Close frame', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     const { probe, peer } = await pairOf(subject)
     probe.transport.close()
@@ -371,7 +371,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(await probe.closed()).toBeUndefined()
   })
 
-  test('a FIN without a Close is an error, and is answered with a FIN', async () => {
+  test('a FIN without a Close frame is an error, and is answered with a FIN', async () => {
     const { probe, peer } = await pairOf(subject)
     peer.send(binary(text('last words')))
     peer.socket.end()
@@ -380,7 +380,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(probe.received.toString()).toBe('last words')
   })
 
-  test('a FIN inside a frame is an error', async () => {
+  test('a FIN in the middle of a frame is an error', async () => {
     const { probe, peer } = await pairOf(subject)
     const frame = peer.encode(binary(pattern(100)))
     peer.socket.end(frame.subarray(0, 50))
@@ -388,7 +388,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(await probe.closed()).toBeInstanceOf(Error)
   })
 
-  test('a reset is an error', async () => {
+  test('a TCP reset is reported as an error', async () => {
     const { probe, peer } = await pairOf(subject)
     peer.send(binary(text('x')))
     await probe.receivedBytes(1)
@@ -398,7 +398,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(errorCode(await probe.closed())).toBe(code)
   })
 
-  test('destroy drops the connection at once', async () => {
+  test('destroy() closes the connection immediately', async () => {
     const { probe, peer } = await pairOf(subject)
     probe.transport.destroy()
     await peer.ended()
@@ -406,7 +406,7 @@ describe.each(SUBJECTS)('$kind as $role', (subject) => {
     expect(probe.calls).toEqual(['started', 'closed'])
   })
 
-  test('random bytes of a peer end only its own connection', async () => {
+  test('random bytes from a peer only close that connection', async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 200 }), async (garbage) => {
         const pair = await openPair(subject)

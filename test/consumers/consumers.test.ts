@@ -103,16 +103,16 @@ const CASES = RUNTIMES.flatMap(
   // Bun has an undici of its own, which does not call the connector of an agent.
 ).filter(({ program, name }) => !(program === 'undici' && name === 'Bun'))
 
-test.each(CASES)('$program on $name', async ({ program, command }) => {
+test.each(CASES)('the SDK works with $program on $name', async ({ program, command }) => {
   await expect(exitOf([...command, `${program}.js`])).resolves.toBe(0)
 })
 
-test.skipIf(whyNoRedis() !== undefined).each(RUNTIMES)('ioredis on %s', async (_, ...command) => {
+test.skipIf(whyNoRedis() !== undefined).each(RUNTIMES)('the SDK works with ioredis on %s', async (_, ...command) => {
   const { port } = await startRedis()
   await expect(exitOf([...command, 'ioredis.js'], { REDIS_PORT: String(port) })).resolves.toBe(0)
 })
 
-test.skipIf(whyNoPostgres() !== undefined).each(RUNTIMES)('pg on %s', async (_, ...command) => {
+test.skipIf(whyNoPostgres() !== undefined).each(RUNTIMES)('the SDK works with pg on %s', async (_, ...command) => {
   const { port } = await startPostgres()
   await expect(exitOf([...command, 'pg.js'], { POSTGRES_PORT: String(port) })).resolves.toBe(0)
 })
@@ -144,7 +144,7 @@ test.each(
   ['typescript-5.4', 'typescript-5.9', 'typescript'].flatMap((compiler) =>
     PROJECTS.map(({ files, ...options }) => ({ compiler, options, files })),
   ),
-)('$compiler compiles a program with $options.module', async ({ compiler, options, files }) => {
+)('$compiler compiles an SDK program with module $options.module', async ({ compiler, options, files }) => {
   for (const file of files) copyFileSync(join(SOURCE, 'program.ts'), join(FOLDER, file))
   const tsconfig = { compilerOptions: { ...STRICT, ...options }, files }
   writeFileSync(join(FOLDER, 'tsconfig.json'), JSON.stringify(tsconfig))
@@ -182,7 +182,7 @@ function errorsByApi(compiler: string, tsconfig: object): string {
 }
 
 test.each(['esbuild', 'rollup', 'webpack', 'vite'])(
-  'a bundle of %s runs in a folder without packages',
+  'an SDK program bundled with %s runs without node_modules',
   async (bundler) => {
     const folder = mkdtempSync(join(tmpdir(), 'piko-bundle-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -43,7 +43,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true }))
 
-test.each(RELEASES)('a program for %s compiles and runs', async (release) => {
+test.each(RELEASES)('a program written for SDK %s still compiles and runs', async (release) => {
   const source = compiler.getSourceFile(programOf(release))
   const errors = ts.getPreEmitDiagnostics(compiler, source)
   expect(ts.formatDiagnostics(errors, ts.createCompilerHost({}))).toBe('')
@@ -61,7 +61,7 @@ test.each(RELEASES)('a program for %s compiles and runs', async (release) => {
   expect(await ended).toMatchObject({ code: 0, stderr: '' })
 })
 
-test.each(DECLARATIONS)('%s declares exactly the values that its module has', (file) => {
+test.each(DECLARATIONS)('%s declares exactly the values that its module exports', (file) => {
   const checker = compiler.getTypeChecker()
   const source = compiler.getSourceFile(packaged(file)) as ts.SourceFile
   const declared = checker.getTypeOfSymbol(checker.getSymbolAtLocation(source) as ts.Symbol)

@@ -60,7 +60,7 @@ beforeAll(async () => {
   return async () => rm(scratch, { recursive: true })
 }, 120_000)
 
-test('a tarball from a fresh clone installs the program and the SDK', INSTALL, async () => {
+test('a tarball packed from a fresh clone installs the CLI and the SDK', INSTALL, async () => {
   const clone = makeFolder('clone')
   await run(clone, 'git', 'clone', '--quiet', repository, '.')
   const tarball = join(clone, await run(clone, 'npm', 'pack', '--silent'))
@@ -70,18 +70,18 @@ test('a tarball from a fresh clone installs the program and the SDK', INSTALL, a
   expect(await responseBodies(project, join(project, 'node_modules/.bin'))).toEqual(BODIES)
 })
 
-test('a git URL installs the program and the SDK', INSTALL, async () => {
+test('installing from a git URL provides the CLI and the SDK', INSTALL, async () => {
   const project = await projectWith('from-git', gitUrl)
   expect(await responseBodies(project, join(project, 'node_modules/.bin'))).toEqual(BODIES)
 })
 
-test('a git URL installs them globally with --install-links', INSTALL, async () => {
+test('a global install from a git URL works with --install-links', INSTALL, async () => {
   const prefix = makeFolder('global')
   await run(prefix, 'npm', 'install', '--global', '--install-links', '--prefix', prefix, gitUrl)
   expect(await responseBodies(join(prefix, 'lib'), join(prefix, 'bin'))).toEqual(BODIES)
 })
 
-test('without --install-links a global install fails and names the flag', INSTALL, async () => {
+test('a global install from a git URL without --install-links fails and suggests the flag', INSTALL, async () => {
   const prefix = makeFolder('linked')
   const install = run(prefix, 'npm', 'install', '--global', '--prefix', prefix, gitUrl)
   await expect(install).rejects.toThrow('needs --install-links')

@@ -30,7 +30,7 @@ function skopeo(...args: readonly string[]): string {
   return execFileSync('skopeo', ['--insecure-policy', ...args], { encoding: 'utf8' })
 }
 
-test('skopeo copies an archive of two architectures as one image that has both', () => {
+test('skopeo copies a two-architecture archive as one multi-arch image', () => {
   const architectures = ['amd64', 'arm64']
   const { archive, folder } = archiveOf(architectures)
   const copy = `oci:${folder}/copy:1.2.3`
@@ -45,7 +45,7 @@ test('skopeo copies an archive of two architectures as one image that has both',
   }
 })
 
-test.each(['oci-archive', 'docker-archive'])('an archive of one image is a valid %s', (format) => {
+test.each(['oci-archive', 'docker-archive'])('a single-image archive is a valid %s', (format) => {
   const { archive } = archiveOf(['arm64'])
   const image = skopeo('inspect', `${format}:${archive}`)
   expect(JSON.parse(image)).toMatchObject({ Architecture: 'arm64', Os: 'linux' })

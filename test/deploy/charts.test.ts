@@ -64,7 +64,7 @@ test.each([
   ],
   ['piko', 'service.proxy.dnsNodePort=30053', 'needs server.dnsPort'],
   ['piko', 'service.proxy.appProtocol=kubernetes.io/h2c,tls.proxySecret=a', 'h2c has no TLS'],
-])('chart %s refuses %s', (name, value, reason) => {
+])('chart %s rejects %s', (name, value, reason) => {
   expect(() => template(name, '--set', value)).toThrow(reason)
 })
 
@@ -74,7 +74,7 @@ function scratchFolder(): string {
   return folder
 }
 
-test('chart piko: a fixed TCP port is in the pod, the Service and the NetworkPolicy', () => {
+test('chart piko: a fixed TCP port is exposed in the pod, the Service and the NetworkPolicy', () => {
   const ports = `config: { proxy: { tcp_ports: [{ bind_addr: ':5432', endpoint: db }] } }`
   const { ofKind, container } = render('piko', `${ports}\nnetworkPolicy: { enabled: true }`)
   const name = 'tcp-5432'
@@ -109,7 +109,7 @@ test.each([
   ['piko', 'proxy: { timeout: "${WAIT}" }', { proxy: { timeoutMs: 3_000 } }],
   ['piko-agent', 'listeners: [{ endpoint_id: 1, addr: 80 }]', { listeners: [{ endpointId: '1' }] }],
   ['piko-agent', 'grace_period: 1d', { gracePeriodMs: 86_400_000 }],
-])('chart %s takes { %s }, as the file does', (name, config, expected) => {
+])('chart %s accepts the config { %s }, just as a config file does', (name, config, expected) => {
   const open = name === 'piko' ? 'clusterSecret: { enabled: false }' : ''
   const file = join(scratchFolder(), 'piko.yaml')
   writeFileSync(file, render(name, `config: { ${config} }\n${open}`).settings)
@@ -123,7 +123,7 @@ test.each([
   ['30s1m', 100],
   ['1.5h', 5_410],
   ['20s500000us', 31],
-])('pods with a grace period of %s are killed after %i s', (period, seconds) => {
+])('a grace_period of %s sets terminationGracePeriodSeconds to %i', (period, seconds) => {
   for (const { name } of CHARTS) {
     const { pod } = render(name, `config: { grace_period: ${period} }`)
     expect(pod.terminationGracePeriodSeconds).toBe(seconds)
@@ -136,13 +136,13 @@ test.each([
   ['config: { cluster: { gossip: { advertise_addr: "a:1" } } }', []],
   ['config: { cluster: { gossip: { bind_addr: "0.0.0.0:8003" } } }', []],
   ['extraEnv: [{ name: POD_IP, value: a }]', ['--cluster.gossip.advertise-addr=[$(POD_IP)]:8003']],
-])('with %s a node gets %j', (values, flags) => {
+])('with the values %s, a node gets the advertise address flags %j', (values, flags) => {
   const { args, env } = render('piko', values).container
   expect(args.filter((flag) => flag.includes('advertise'))).toEqual(flags)
   expect(env.filter(({ name }) => name === 'POD_IP')).toHaveLength(1)
 })
 
-test.each(CHARTS)('chart $name takes flags and security contexts', ({ name }) => {
+test.each(CHARTS)('chart $name applies extraArgs and security contexts', ({ name }) => {
   const contexts = 'podSecurityContext: { runAsNonRoot: true }, securityContext: { runAsUser: 7 }'
   const { pod, container } = render(name, `{ ${contexts}, extraArgs: [--workers, 2] }`)
   expect(pod.securityContext).toEqual({ runAsNonRoot: true })
@@ -150,7 +150,7 @@ test.each(CHARTS)('chart $name takes flags and security contexts', ({ name }) =>
   expect(container.args.slice(-2)).toEqual(['--workers', '2'])
 })
 
-test('clients and agents have routes of their own, and gateways may speak h2c', () => {
+test('the proxy and upstream ports get separate Ingresses and HTTPRoutes, and appProtocol can be h2c', () => {
   const values = readFileSync('deploy/helm/piko/tests/values/agent-routes.yaml', 'utf8')
   const { ofKind, settings } = render('piko', values)
   const backends = ofKind('Ingress', 'HTTPRoute').map(({ metadata, spec: { rules } }) => [
@@ -171,14 +171,14 @@ test('clients and agents have routes of their own, and gateways may speak h2c', 
 const valuesOf = (name: string, file: string) =>
   readFileSync(`deploy/helm/${name}/tests/values/${file}.yaml`, 'utf8')
 
-test.each(CHARTS)('chart $name passes values on to its pods', ({ name }) => {
+test.each(CHARTS)('chart $name passes pod-level values through to its pods', ({ name }) => {
   const { envFrom, lifecycle, ...ofPod } = parse(valuesOf(name, 'pod'))
   const { pod, container } = render(name, valuesOf(name, 'pod'))
   expect(pod).toMatchObject(ofPod)
   expect(container).toMatchObject({ envFrom, lifecycle })
 })
 
-test('Services take the values of a load balancer', () => {
+test('load balancer values are applied to the Services', () => {
   const [, proxy, upstream] = render('piko', valuesOf('piko', 'balancer'))
     .ofKind('Service')
     .map(({ spec }) => spec)
@@ -191,7 +191,7 @@ test('Services take the values of a load balancer', () => {
   expect(upstream).toMatchObject({ externalTrafficPolicy: 'Local', ports: [{ nodePort: 30_001 }] })
 })
 
-test('agents that enroll have a volume each, and the names of their pods', () => {
+test('with enrollment, agents run as a StatefulSet with one volume each and are named after their pods', () => {
   const { ofKind, pod, settings } = render('piko-agent', valuesOf('piko-agent', 'enrollment'))
   expect(ofKind('Deployment')).toEqual([])
   expect(ofKind('StatefulSet')[0].spec.volumeClaimTemplates).toMatchObject([
@@ -202,13 +202,13 @@ test('agents that enroll have a volume each, and the names of their pods', () =>
   expect(parse(settings).connect).not.toHaveProperty('name')
 })
 
-test('the monitor of the nodes sends a token', () => {
+test('the server PodMonitor scrapes with a bearer token', () => {
   const [{ spec }] = render('piko', valuesOf('piko', 'monitoring')).ofKind('PodMonitor')
   const credentials = { name: 'scraper', key: 'jwt' }
   expect(spec.podMetricsEndpoints[0].authorization).toEqual({ type: 'Bearer', credentials })
 })
 
-test('the test pod runs where the nodes do, and nothing takes it for a node', () => {
+test('the Helm test pod is scheduled like the nodes, but does not match the Service selector', () => {
   const values = `${valuesOf('piko', 'placement')}imagePullSecrets: [{ name: a }]`
   const { ofKind, pod, container } = render('piko', values)
   const [{ metadata, spec }] = ofKind('Pod')
@@ -224,7 +224,7 @@ test.each([
   ['replicaCount: 1', 'false'],
   ['replicaCount: 2', 'true'],
   ['{ replicaCount: 1, autoscaling: { enabled: true } }', 'true'],
-])('with %s, a node waits for silent addresses: %s', (values, waits) => {
+])('with the values %s, a starting node waits for unresponsive join addresses: %s', (values, waits) => {
   const { ofKind, container } = render('piko', values)
   const { name, valueFrom } = container.env.at(-1)
   const env = { [name]: ofKind('ConfigMap')[0].data[valueFrom.configMapKeyRef.key] }
@@ -249,17 +249,17 @@ test.each([
   ['upstreamHttpRoute.enabled=true', 'config.upstream.trusted_proxies', '{10.0.0.0/8}'],
   ['upstreamIngress.enabled=true', 'config.upstream.trusted_proxies', '{10.0.0.0/8}'],
   [`podMonitor.enabled=true,${ADMIN_KEY}`, 'podMonitor.token.existingSecret', 'a'],
-])('with %s, the notes ask for %s until it is set', (values, name, value) => {
+])('with %s, the chart notes ask for %s until it is set', (values, name, value) => {
   expect(notes(values)).toContain(name)
   expect(notes(`${values},${name}=${value}`)).not.toContain(name)
 })
 
-test('the notes say that an admin port without keys takes no changes', () => {
+test('the chart notes warn that the admin port is read-only without auth keys', () => {
   expect(notes('replicaCount=3')).toContain('takes no changes')
   expect(notes(ADMIN_KEY)).not.toContain('takes no changes')
 })
 
-test('the secret of a cluster follows from no name or value', () => {
+test('the generated cluster secret is random, and is not generated when existingSecret is set', () => {
   const secret = () => render('piko', '{}').ofKind('Secret')[0].data['cluster-secret']
   expect(secret()).not.toBe(secret())
   expect(render('piko', 'clusterSecret: { existingSecret: a }').ofKind('Secret')).toEqual([])
@@ -270,7 +270,7 @@ test.each(
   releases()
     .filter(({ version }) => version !== '0.1.0')
     .flatMap(({ version, commit }) => CHARTS.map(({ name }) => [name, version, commit])),
-)('chart %s renders the same with the values of %s', (name, _, commit) => {
+)('chart %s renders the same with the default values of release %s (--reuse-values)', (name, _, commit) => {
   const chart = join(scratchFolder(), name)
   cpSync(`deploy/helm/${name}`, chart, { recursive: true })
   const old = execFileSync('git', ['show', `${commit}:deploy/helm/${name}/values.yaml`])
@@ -280,7 +280,7 @@ test.each(
   expect(rendered).toBe(template(name, ...flags))
 })
 
-test('the URL of the database comes from a Secret, and needs no volume claim', () => {
+test('state.urlSecret mounts the database URL from a Secret and needs no volume claim', () => {
   const rendered = template('piko', '--set', 'state.urlSecret=my-database')
   expect(rendered).toContain('state_url_file: /etc/piko/database/url')
   expect(rendered).toContain('mountPath: /etc/piko/database')
@@ -288,7 +288,7 @@ test('the URL of the database comes from a Secret, and needs no volume claim', (
   expect(rendered).not.toContain('volumeClaimTemplates')
 })
 
-test('the manifests are what the charts render', () => {
+test('the manifests in deploy/kubernetes match what the charts render', () => {
   const folder = 'deploy/kubernetes'
   const manifests = () =>
     readdirSync(folder).map((name) => [name, readFileSync(`${folder}/${name}`, 'utf8')])

@@ -47,7 +47,7 @@ function prepare(): void {
   }
 }
 
-test('compose: a revocation outlives the container of the node', async () => {
+test("compose: a revocation survives recreating the node's container", async () => {
   const piko = (line: string) =>
     JSON.parse(docker('exec', 'compose-piko', 'piko', ...line.split(' '), '--output', 'json'))
   prepare()
@@ -61,7 +61,7 @@ test('compose: a revocation outlives the container of the node', async () => {
   expect(piko('status revocations')).toMatchObject({ revocations: [{ id: 'sub:device' }] })
 })
 
-test('compose: an agent carries requests to the service', async () => {
+test('compose: requests reach the service through the agent', async () => {
   prepare()
   for (const name of Object.keys(services)) up(name)
   await ready('compose-piko')

@@ -100,7 +100,7 @@ async function tunnels(butOf?: string): Promise<number> {
 }
 
 test(
-  'demo: docker kill of a node behind NGINX fails no GET, and neither does docker stop',
+  'demo: no GET fails when a node behind NGINX gets docker kill or docker stop',
   { timeout: 240_000 },
   async () => {
     await startDemo()
@@ -124,7 +124,7 @@ test(
 )
 
 test(
-  'demo: a service that answers 503 fails no GET of another service',
+  'demo: 503s from one service do not fail GETs to another service',
   { timeout: 120_000 },
   async () => {
     await startDemo()

@@ -32,7 +32,7 @@ test.each([
   ['linux_x64', 2, []],
   ['linux_arm64', 1, ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu']],
 ] as const)(
-  'the executable for %s carries a request (workers: %i)',
+  'the %s executable proxies a request (workers: %i)',
   { timeout: 120_000 },
   async (platform, workers, under) => {
     const folder = mkdtempSync(join(tmpdir(), 'piko-executable-'))

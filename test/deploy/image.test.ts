@@ -10,7 +10,7 @@ skipTestsIf(whyNoEngine())
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 
-test('image: it is small, and says what it is', () => {
+test('image: is under 150 MB, runs as non-root, and has version and licence labels', () => {
   const [image] = JSON.parse(docker('image', 'inspect', 'piko:latest')) as [Image]
   expect(image.Size).toBeLessThan(150_000_000)
   expect(image.Config.User).toBe('65532:65532')
@@ -19,12 +19,12 @@ test('image: it is small, and says what it is', () => {
   expect(docker('run', '--rm', 'pico:latest', '--version')).toMatch(`piko ${version}`)
 })
 
-test('image: there is no shell', () => {
+test('image: contains no shell', () => {
   const run = ['run', '--rm', '--entrypoint', '/bin/sh', 'piko:latest', '-c', 'true']
   expect(() => docker(...run)).toThrow('no such file or directory')
 })
 
-test('image: a node in 128 MiB serves 1,000 tunnels', async () => {
+test('image: a node limited to 128 MiB holds 1,000 tunnels', async () => {
   const name = startContainer('piko-small', [
     '--memory',
     '128m',
@@ -49,13 +49,13 @@ test('image: a node in 128 MiB serves 1,000 tunnels', async () => {
   expect(metrics).toContain('piko_upstreams_connected_upstreams 1000')
 })
 
-test('image: an agent without a port of its own is not unhealthy', () => {
+test('image: the health check passes for an agent that listens on no port', () => {
   const name = startContainer('piko-agent', ['piko:latest', 'agent', 'http', 'e', '1'])
   expect(docker('exec', name, 'piko', 'health', '--optional')).toContain('nothing listens')
 })
 
 const QEMU = '/usr/bin/qemu-aarch64-static'
-test('image: that of arm64 carries a request', async ({ skip }) => {
+test('image: the arm64 image proxies a request', async ({ skip }) => {
   if (!existsSync(QEMU)) skip(`${QEMU} is missing (apt-get install qemu-user-static)`)
   const ports = ['18000:8000', '18001:8001', '18002:8002'].flatMap((port) => ['--publish', port])
   const emulated = ['--volume', `${QEMU}:/qemu:ro`, '--entrypoint', '/qemu', '--no-healthcheck']
@@ -72,7 +72,7 @@ test('image: that of arm64 carries a request', async ({ skip }) => {
   expect(await get(18_000)).toBe('200')
 })
 
-test('image: it carries the licences of what is in it', () => {
+test('image: includes the third-party licences', () => {
   const name = 'piko-licences'
   docker('create', '--name', name, 'piko:latest')
   onTestFinished(() => void docker('rm', name))

@@ -32,7 +32,7 @@ async function service(): Promise<HttpService> {
   return started
 }
 
-test('an agent with a file of tokens keeps its tunnel; no request is lost', async () => {
+test('an agent renews its token from a token file without reconnecting or losing a request', async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])
   const file = tokenFile()
   file.write(await tokenFor(6))
@@ -74,7 +74,7 @@ test('an agent with a file of tokens keeps its tunnel; no request is lost', asyn
   expect(second).toBeGreaterThan(first)
 })
 
-test('a tunnel ends with its token, and the requests on it have their time', async () => {
+test("when a tunnel's token expires, it gets no new requests and in-flight requests complete", async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])
   let answer: (() => void) | undefined
   const slow = await HttpService.start((_request, response) => {
@@ -95,7 +95,7 @@ test('a tunnel ends with its token, and the requests on it have their time', asy
   expect((await late).body.toString()).toBe('late')
 })
 
-test('what does not end within the grace period ends with the tunnel', async () => {
+test("after a tunnel's token expires, a request that outlasts the grace period gets 502", async () => {
   const node = await startServer([...SERVER, '--grace-period', '100ms'])
   const stuck = await HttpService.start(() => {})
   onTestFinished(async () => stuck.close())
@@ -107,7 +107,7 @@ test('what does not end within the grace period ends with the tunnel', async () 
   expect(node.log.count('upstream token expired')).toBeGreaterThan(0)
 })
 
-test('an agent that finds no fresh token in time comes back when there is one', async () => {
+test('an agent whose token expired reconnects once a fresh token is available', async () => {
   const node = await startServer(SERVER)
   const file = tokenFile()
   file.write(await tokenFor(2))
@@ -122,7 +122,7 @@ test('an agent that finds no fresh token in time comes back when there is one', 
   await expect.poll(status).toBe(200)
 })
 
-test('a tunnel outlives its token where that is allowed', async () => {
+test('with disable_disconnect_on_expiry, a tunnel stays open after its token expires', async () => {
   const node = await startServer([...SERVER, '--upstream.auth.disable-disconnect-on-expiry=true'])
   const strict = await startServer(SERVER)
   const flags = ['--connect.token', await tokenFor(4)]
@@ -135,7 +135,7 @@ test('a tunnel outlives its token where that is allowed', async () => {
   expect(node.log.count('upstream disconnected')).toBe(0)
 })
 
-test('an SDK listener with tokens of two seconds: no request is lost', async () => {
+test('an SDK listener that renews two-second tokens loses no request', async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
   const listener = await startListener(url, { token: async () => tokenFor(2) })

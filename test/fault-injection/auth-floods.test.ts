@@ -140,7 +140,7 @@ test.each([
   ['upstream', 'bad signatures', undefined, ['401']],
   // No signature is checked for them: the key set has just been loaded.
   ['proxy', 'unknown key ids', 'unknown', ['401']],
-])('%s: a flood of tokens with %s refuses no good one', async (door, _, kid, strength) => {
+])('%s: valid tokens are still accepted during a flood of tokens with %s', async (door, _, kid, strength) => {
   const server = await KeyServer.start()
   server.say(JSON.stringify({ keys: [publicJwk(key, { kid: 'known' })] }))
   const all = await doors(onAllPorts('jwks.endpoint', server.url.href))
@@ -161,7 +161,7 @@ test.each([
 })
 
 test.each(['proxy', 'upstream', 'admin'] as const)(
-  'who sends the %s port bad tokens without end is cut off, and gets no answer for a while',
+  'a client that floods the %s port with invalid tokens is disconnected and temporarily banned',
   async (port) => {
     const node = await startServer([
       OPEN_METRICS,
@@ -197,7 +197,7 @@ async function connectFrom({ port }: HostPort, localAddress = STRANGER): Promise
   return socket
 }
 
-test('tokens that have ended are no flood: clients go on with them by mistake', async () => {
+test('repeated requests with an expired token do not count as a flood', async () => {
   const node = await startServer([
     OPEN_METRICS,
     '--proxy.limits.exempt=192.0.2.1',
@@ -212,7 +212,7 @@ test('tokens that have ended are no flood: clients go on with them by mistake', 
   expect(await metricOf(node, 'piko_limits_exceeded_total{limit="bad_tokens"}')).toBe(0)
 })
 
-test('behind a trusted proxy each of its clients has a share', async () => {
+test("behind a trusted proxy, one client's flood of invalid tokens does not lock out other client IPs", async () => {
   const flags = [`--proxy.auth.rsa-public-key=${key.verifier}`, '--proxy.trusted-proxies=127.0.0.1']
   // A ban could come before the queue is full, and then the flood would never fill it.
   const node = await startServer([...flags, '--proxy.limits.exempt=127.0.0.1,203.0.113.9'])
@@ -231,7 +231,7 @@ test('behind a trusted proxy each of its clients has a share', async () => {
   flood.end()
 })
 
-test('a key set with unusable keys verifies with the others, without a 500', async () => {
+test('unusable keys in a JWKS are skipped without a 500, and the remaining keys still verify tokens', async () => {
   const server = await KeyServer.start()
   const empty = { kty: 'oct', kid: 'empty', k: '' }
   server.say(JSON.stringify({ keys: [empty, publicJwk(key)] }))

@@ -76,7 +76,7 @@ async function startSlowLeaver({ addresses }: ClusterMember): Promise<NodeProces
   return startNodeProcess('leaving', [join, '--grace-period=1h', '--shutdown.delay=10m'])
 }
 
-test('an agent moves to another node before its own leaves, and no request fails', async () => {
+test('an agent moves to another node before its node shuts down, and no request fails', async () => {
   const nodes = (await startCluster(3, { flags: PATIENT })) as [
     ClusterMember,
     ClusterMember,
@@ -97,7 +97,7 @@ test('an agent moves to another node before its own leaves, and no request fails
   expect(n1.log.count('grace period is over; cutting what is still in flight')).toBe(0)
 })
 
-test('what is in flight on a leaving node finishes', async () => {
+test('in-flight requests on a draining node complete', async () => {
   const [n1, n2] = (await startCluster(2, { flags: PATIENT })) as [ClusterMember, ClusterMember]
   let finish = (): void => {}
   const begun = new Promise<void>((resolve) => {
@@ -125,7 +125,7 @@ test('what is in flight on a leaving node finishes', async () => {
   await stopped
 })
 
-test('a cluster is replaced node by node, and no request fails', async () => {
+test('replacing every node of a cluster in turn fails no request', async () => {
   const live = new Set(await startCluster(3, { flags: PATIENT }))
   const service = await echoService()
   const upstream = await balancerOf(live, 'upstream')
@@ -151,7 +151,7 @@ test('a cluster is replaced node by node, and no request fails', async () => {
 })
 
 test.each([1, 2])(
-  'a leaving node serves on while %i Go agents hold a stream on it, and no GET fails',
+  'a draining node keeps serving while %i Go agents have a stream open on it, and no GET fails',
   async (count) => {
     const flags = ['--grace-period', '7s', '--proxy.hold', '2s']
     const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
@@ -185,7 +185,7 @@ test.each([1, 2])(
   },
 )
 
-test('a leaving node serves on until load balancers have noticed, and says so', async () => {
+test('during the shutdown delay, a node fails /ready and rejects new listeners but still serves requests', async () => {
   const other = await startMember('n1')
   const leaving = await startSlowLeaver(other)
   // It can reach no other node.
@@ -202,14 +202,14 @@ test('a leaving node serves on until load balancers have noticed, and says so', 
   expect((await listener.message()).status).toBe(503)
 })
 
-test('a leaving node waits for load balancers for half of its grace period at most', async () => {
+test('the shutdown delay is capped at half of the grace period', async () => {
   const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await n1.stop()
   expect(n1.log.fieldsOf('serving until load balancers notice')).toEqual([{ 'at-most': '500ms' }])
 })
 
-test('a node that nothing was connected to for the delay leaves at once', async () => {
+test('a node that has had no connections for the length of the shutdown delay shuts down immediately', async () => {
   const flags = ['--grace-period', '1h', '--shutdown.delay', '10m']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const now = performance.now.bind(performance)
@@ -219,7 +219,7 @@ test('a node that nothing was connected to for the delay leaves at once', async 
   expect(n1.log.count('serving until load balancers notice')).toBe(1)
 })
 
-test('tunnels move and the others know at once, however long the node serves on', async () => {
+test('tunnels move and peers are notified at the start of the shutdown delay, not at its end', async () => {
   const [n2, n3] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const leaving = await startSlowLeaver(n2)
   let upstream = leaving.upstream
@@ -238,7 +238,7 @@ test('tunnels move and the others know at once, however long the node serves on'
   expect(clients.answered).toBeGreaterThan(0)
 })
 
-test('what the grace period cuts is counted', async () => {
+test('requests and streams aborted at the end of the grace period are counted in the log', async () => {
   const flags = ['--grace-period', '200ms']
   const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const service = await HttpService.start((_request, response) => void response.write('begun'))
@@ -260,7 +260,7 @@ const PING = Buffer.from('000200010000000000000007', 'hex')
 const PONG = Buffer.from('000200020000000000000007', 'hex')
 const GO_AWAY = Buffer.from('000300000000000000000000', 'hex')
 
-test('a node that stops waits until the other nodes have ended their relay sessions', async () => {
+test('a stopping node waits for its peers to close their relay sessions', async () => {
   const node = await startMember('n1', PATIENT)
   const peer = await dialPort(node.addresses.gossip)
   peer.send(Buffer.concat([Buffer.of(StreamKind.relay), PING]))

@@ -40,7 +40,8 @@ function knewOf(node: ClusterMember, owner: ClusterMember): boolean {
 }
 
 test.each(['length', 'chunked'])(
-  'an owner without its upstream turns requests down, and the next one takes them: body %s',
+  'a request relayed to a node that lost its upstream is retried on another node (body ' +
+    'framing: %s)',
   async (framing) => {
     const [n1, n2, n3] = await threeNodes(SELDOM)
     const service = await namedService('service')
@@ -92,7 +93,7 @@ async function withVictim() {
   return { n1, n3, join, victim, service }
 }
 
-test('a killed node is avoided before it counts as dead, and a POST arrives once', async () => {
+test('requests avoid a killed node before it is declared dead, and each POST is delivered once', async () => {
   const { n3, victim, service } = await withVictim()
   await victim.program.stop('SIGKILL')
   const answers = await Promise.all(
@@ -109,7 +110,7 @@ test('a killed node is avoided before it counts as dead, and a POST arrives once
   expect(again).toBe(retries)
 })
 
-test('a killed node becomes unreachable, and comes back under its id', async () => {
+test('a killed node is marked unreachable, and can rejoin with the same id', async () => {
   const { n3, join, victim, service } = await withVictim()
   // A session to it is open when it dies.
   await Promise.all(Array.from({ length: 20 }, async () => send(n3.addresses.proxy)))
@@ -125,7 +126,7 @@ test('a killed node becomes unreachable, and comes back under its id', async () 
   expect(status).toBe(200)
 })
 
-test('a request for an endpoint that just disappeared waits until it is back', async () => {
+test('a request for an endpoint that just went offline is held until an upstream reconnects', async () => {
   const [n1, n2, n3] = await threeNodes(['--proxy.hold', '1m'])
   const service = await namedService('service')
   const first = await startAgent(n1.addresses.upstream, service)
@@ -137,7 +138,7 @@ test('a request for an endpoint that just disappeared waits until it is back', a
   expect((await waiting).body.toString()).toBe('service got patience')
 })
 
-test('a request for an endpoint that stays away fails after the hold', async () => {
+test('a request for an endpoint that stays offline gets 502 when proxy.hold expires', async () => {
   const [n1, , n3] = await threeNodes(['--proxy.hold', '3s'])
   const service = await namedService('service')
   const only = await startAgent(n1.addresses.upstream, service)
@@ -150,7 +151,7 @@ test('a request for an endpoint that stays away fails after the hold', async () 
   expect(performance.now() - startedMs).toBeGreaterThan(2_900)
 })
 
-test('without a hold, a request for an endpoint that just disappeared fails', async () => {
+test('with proxy.hold=0, a request for an endpoint that just went offline gets 502', async () => {
   const [n1, , n3] = await threeNodes(['--proxy.hold', '0'])
   const only = await startAgent(n1.addresses.upstream, await namedService('service'))
   await knowsEndpoint(n3, 'n1')
@@ -159,13 +160,13 @@ test('without a hold, a request for an endpoint that just disappeared fails', as
   expect((await send(n3.addresses.proxy)).status).toBe(502)
 })
 
-test('a request for an endpoint that never had an upstream fails at once', async () => {
+test('a request for an endpoint that never had an upstream gets 502 immediately', async () => {
   const [, n2] = await threeNodes()
   const { status, body } = await send(n2.addresses.proxy)
   expect([status, body.toString()]).toEqual([502, '{"error":"no available upstreams"}\n'])
 })
 
-test('a node that restarts under its id replaces its old state at once', async () => {
+test('a node that restarts with the same id replaces its old routing state immediately', async () => {
   const [n1, n2, n3] = await threeNodes()
   const service = await namedService('service')
   await startAgent(n2.addresses.upstream, service, { endpointId: 'old' })
@@ -195,10 +196,10 @@ const DECLINED = 'piko_upstreams_declined_total'
 test.each<[string, 0 | 2, 0, 0 | 1]>([
   ['this node', 0, 0, 0],
   ['another node', 2, 0, 0],
-  ['this node, with its sibling on another', 0, 0, 1],
-  ['another node, with its sibling on a third', 2, 0, 1],
+  ['this node, with the healthy one on another', 0, 0, 1],
+  ['another node, with the healthy one on a third', 2, 0, 1],
 ])(
-  'an upstream that cannot reach its service leaves the rotation: %s',
+  'an upstream that cannot reach its service is taken out of rotation when it is on %s',
   async (_name, edge, sick, sound) => {
     const nodes = await threeNodes()
     const service = await namedService('service')
@@ -220,7 +221,7 @@ test.each<[string, 0 | 2, 0, 0 | 1]>([
   },
 )
 
-test('the last upstream is tried, whatever it did before, and each request once', async () => {
+test('the only upstream is still tried once per request, even after repeated failures', async () => {
   // Requests that were held would outlast the test.
   const [n1, n2] = await threeNodes(['--proxy.hold', '1m'])
   const { port } = await deadService()
@@ -236,7 +237,7 @@ test('the last upstream is tried, whatever it did before, and each request once'
   expect((await send(n2.addresses.proxy)).status).toBe(200)
 })
 
-test('an upstream that may have acted on a POST is not asked twice', async () => {
+test('a POST that may have reached the service is not retried', async () => {
   const [n1, n2, n3] = await threeNodes()
   const service = await RawService.start()
   onTestFinished(async () => service.close())

@@ -51,7 +51,7 @@ function requests(to: HostPort) {
   }
 }
 
-test('tunnels of a leaving node spread without a burst, and come back', async () => {
+test("a draining node's tunnels move gradually and evenly to its peers, and rebalance when it returns", async () => {
   const [n1, n2, n3] = (await startCluster(3, { flags: FLAGS })) as [
     ClusterMember,
     ClusterMember,

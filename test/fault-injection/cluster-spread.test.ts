@@ -160,7 +160,8 @@ async function metricOfAgent({ log }: RunningAgent): Promise<number> {
 const POLICIES = ['round-robin', 'least-connections'] as const
 
 test.each(POLICIES)(
-  'every listener is back on two nodes after a balancer or nodes were restarted (%s)',
+  'every listener reconnects to two distinct nodes after the load balancer or some nodes ' +
+    'restart (%s)',
   async (policy) => {
     const world = await World.start(policy, '20s')
     const agent = await world.agent()
@@ -187,7 +188,7 @@ test.each(POLICIES)(
 )
 
 test.each(POLICIES)(
-  'every listener is back on two nodes after all nodes were gone (%s)',
+  'every listener reconnects to two distinct nodes after a full cluster outage (%s)',
   async (policy) => {
     const world = await World.start(policy, '1s')
     const agent = await world.agent()
@@ -200,7 +201,7 @@ test.each(POLICIES)(
   },
 )
 
-test('listeners on one node are counted while others cannot be reached', async () => {
+test('an agent metric counts the listeners that can reach only one node', async () => {
   const world = await World.start('round-robin', '1s')
   // The balancer does not know the others.
   world.hidden.add('n2').add('n3')
@@ -212,7 +213,7 @@ test('listeners on one node are counted while others cannot be reached', async (
   expect(await metricOfAgent(agent)).toBe(0)
 })
 
-test('a listener reaches a second node although a balancer prefers the first by far', async () => {
+test('a listener reaches a second node even if the load balancer strongly prefers one node', async () => {
   const world = await World.start('least-connections', '1s')
   world.hidden.add('n3')
   await world.agent()

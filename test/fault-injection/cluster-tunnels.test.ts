@@ -32,7 +32,7 @@ async function countAt(node: ClusterMember): Promise<number> {
   return (JSON.parse(text) as Record<string, number>)[ENDPOINT] ?? 0
 }
 
-test('two tunnels lead to different nodes, and a node that leaves hands its own on', async () => {
+test("a listener's two tunnels go to different nodes, and the tunnel on a draining node moves to a third", async () => {
   const nodes = (await startCluster(3, { flags: PATIENT })) as [
     ClusterMember,
     ClusterMember,
@@ -53,7 +53,7 @@ test('two tunnels lead to different nodes, and a node that leaves hands its own 
   expect(await Promise.all([...live].map(countAt))).toEqual([1, 1])
 })
 
-test('a listener of a single node gets its second tunnel when another node comes', async () => {
+test('a listener opens its second tunnel when a second node joins the cluster', async () => {
   const n1 = await startMember('n1', PATIENT)
   const live = new Set([n1])
   const upstream = await startBalancer(() => [...live].map(({ addresses }) => addresses.upstream))
@@ -74,7 +74,7 @@ test('a listener of a single node gets its second tunnel when another node comes
   expect(await Promise.all([n1, n2].map(countAt))).toEqual([1, 1])
 })
 
-test('where there is a single node, one tunnel is enough', async () => {
+test('a listener configured for two tunnels opens only one to a single-node cluster', async () => {
   const node = await startServer()
   const agent = await startAgent(node.addresses.upstream, await service(), { flags: TWO })
   await node.log.logged('upstream connected')
@@ -82,7 +82,7 @@ test('where there is a single node, one tunnel is enough', async () => {
   expect(agent.log.count('connected')).toBe(1)
 })
 
-test('the death of a node with a tunnel costs no request that comes afterwards', async () => {
+test("with two tunnels, no request fails after one tunnel's node is killed", async () => {
   const [n1, n3] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [join])
@@ -101,7 +101,7 @@ test('the death of a node with a tunnel costs no request that comes afterwards',
   }
 })
 
-test('a tunnel that finds a node at once tells those that wait for one', async () => {
+test('a tunnel that connects on its first attempt notifies the tunnels that are waiting for a node', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const nodeWait = new NodeWait()
   const told = new Promise<number>((resolve) => {

@@ -5,7 +5,7 @@ import { isAlive } from '../support/running-program.ts'
 
 /** The processes of the demo are stopped and killed, and none stays behind. */
 
-test('when a node is killed, the others answer; SIGTERM then ends the demo', async () => {
+test('the demo keeps serving when a node is killed, and exits cleanly on SIGTERM', async () => {
   const demo = startDemo()
   const [, port] = await demo.line(/^ {2}curl http:\/\/localhost:(\d+) /)
   await demo.line(/Ctrl-C ends the demo/)
@@ -19,7 +19,7 @@ test('when a node is killed, the others answer; SIGTERM then ends the demo', asy
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
-test('SIGHUP ends the demo like Ctrl-C', async () => {
+test('SIGHUP stops the demo cleanly, like Ctrl-C', async () => {
   const demo = startDemo()
   await demo.line(/Ctrl-C ends the demo/)
   const pids = await pidsOf(demo)
@@ -27,14 +27,14 @@ test('SIGHUP ends the demo like Ctrl-C', async () => {
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
-test('a demo that is stopped while it starts leaves nothing behind', async () => {
+test('stopping the demo during startup leaves no process running', async () => {
   const demo = startDemo()
   const pid = await pidOf(demo, 'n1')
   expect(await demo.stop('SIGINT')).toMatchObject({ code: 0 })
   expect(isAlive(pid)).toBe(false)
 })
 
-test('when an agent dies, the demo ends', async () => {
+test('the demo exits with an error when an agent dies', async () => {
   const demo = startDemo()
   await demo.line(/Ctrl-C ends the demo/)
   const pids = await pidsOf(demo)
@@ -45,7 +45,7 @@ test('when an agent dies, the demo ends', async () => {
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
-test('when the cluster is killed, the demo ends, and the nodes by themselves', async () => {
+test('when the cluster process is killed, the demo exits with an error and the nodes shut down', async () => {
   const demo = startDemo()
   const admins = await Promise.all(
     ['n1', 'n2', 'n3'].map(async (id) => {

@@ -4,7 +4,7 @@ import { isAlive } from '../support/running-program.ts'
 
 /** A worker that stands still, as one does in an endless loop or a blocked system call. */
 
-test('workers: a frozen one is replaced, and the metrics respond meanwhile', async () => {
+test('workers: a frozen worker is replaced, and /metrics keeps responding in the meantime', async () => {
   const node = await startNodeProcess('n1', ['--workers=2'])
   const [frozen, other] = await workersOf(node)
   process.kill(frozen, 'SIGSTOP')

@@ -61,17 +61,17 @@ async function startRelayed(options = {}) {
 }
 
 describe.each([
-  ['own node with TLS, h2c service', startOwnNode],
+  ['local node with TLS, h2c service', startOwnNode],
   ['relayed without TLS, TLS service', startRelayed],
 ])('gRPC, %s', (_, start) => {
-  test('a unary call has its message and trailing metadata', async () => {
+  test('a unary call returns its response and trailing metadata', async () => {
     const { client } = await start()
     const unary = client.call('Unary').send('hello').end()
     expect(await unary.text()).toBe('hello')
     expect(await unary.ending()).toEqual({ code: 0, details: 'OK', trailing: 'last words' })
   })
 
-  test('an error has its status, message and metadata', async () => {
+  test('a failed call returns its status, message and metadata', async () => {
     const { client } = await start()
     expect(await client.call('Unary').send('fail').end().ending()).toEqual({
       code: 5,
@@ -98,7 +98,7 @@ describe.each([
     expect(await join.text()).toBe('one, two, three')
   })
 
-  test('both sides of a bidirectional stream talk in turn', async () => {
+  test('a bidirectional stream carries alternating requests and responses', async () => {
     const { client } = await start()
     const chat = client.call('Chat')
     for (const message of ['ping', 'pong', 'ping again']) {
@@ -107,7 +107,7 @@ describe.each([
     expect(await chat.end().ending()).toMatchObject({ code: 0 })
   })
 
-  test('a bidirectional stream that the service ends first has its status', async () => {
+  test('a bidirectional stream that the service closes first returns its status', async () => {
     const { client } = await start()
     for (let i = 0; i < 20; i++) {
       const chat = client.call('Chat')
@@ -116,7 +116,7 @@ describe.each([
     }
   })
 
-  test('a message of 8 MiB passes both ways', LONG, async () => {
+  test('an 8 MiB message is delivered in both directions', LONG, async () => {
     const { client } = await start()
     const message = randomBytes(8 * 1024 * 1024)
     const unary = client.call('Unary').send(message).end()
@@ -124,7 +124,7 @@ describe.each([
     expect(await unary.ending()).toMatchObject({ code: 0 })
   })
 
-  test('hundreds of calls talk at once on one connection', LONG, async () => {
+  test('hundreds of concurrent calls share one connection', LONG, async () => {
     const { client, service } = await start()
     const chats = Array.from({ length: MANY }, () => client.call('Chat'))
     for (const round of ['first', 'second']) {
@@ -137,7 +137,7 @@ describe.each([
     expect(new Set(endings.map(({ code }) => code))).toEqual(new Set([0]))
   })
 
-  test('a quiet call lasts while both sides send keep-alive pings', LONG, async () => {
+  test('an idle call stays open while both sides send keep-alive pings', LONG, async () => {
     const { client, service } = await start(PINGS)
     const chat = client.call('Chat')
     await chat.send('before').text()
@@ -147,7 +147,7 @@ describe.each([
     expect(await chat.end().ending()).toMatchObject({ code: 0 })
   })
 
-  test('the service hears of a cancelled call', async () => {
+  test('cancelling a call propagates to the service', async () => {
     const { client, service } = await start()
     const chat = client.call('Chat')
     await chat.send('ping').text()
@@ -155,7 +155,7 @@ describe.each([
     await expect.poll(() => service.cancelCount).toBe(1)
   })
 
-  test('a call ends at its deadline, for the client and for the service', async () => {
+  test('a call that exceeds its deadline fails on the client and is cancelled on the service', async () => {
     const { client, service } = await start()
     await client.call('Unary').send('first').end().ending()
     const late = client
@@ -176,7 +176,7 @@ describe.each([
     await Promise.all(Array.from({ length: 16 }, callOn))
   })
 
-  test('a stream whose service dies ends UNAVAILABLE', async () => {
+  test('a stream fails with UNAVAILABLE when its service dies', async () => {
     const { client, service } = await start()
     const chat = client.call('Chat')
     await chat.send('ping').text()
@@ -200,7 +200,7 @@ describe.each([
   })
 })
 
-test('a stream whose agent or owner node is killed ends UNAVAILABLE', LONG, async () => {
+test("a gRPC stream fails with UNAVAILABLE when its agent or the agent's node is killed", LONG, async () => {
   const service = await GrpcService.start(h2c)
   const owner = await startNodeProcess('n1')
   const other = await startMember('n2', [`--cluster.join=127.0.0.1:${owner.gossip.port}`])

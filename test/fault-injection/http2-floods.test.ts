@@ -31,7 +31,7 @@ async function pour(socket: Socket, flood: Http2Flood): Promise<void> {
   await closed
 }
 
-test('HTTP/2: a flood ends its connection, is counted, and bans its address', async () => {
+test('HTTP/2: a frame flood closes the connection, is counted, and bans the client IP', async () => {
   const service = await HttpService.start((_request, response) => void response.end())
   onTestFinished(async () => service.close())
   const node = await startServer(NONE_EXEMPT)
@@ -49,7 +49,7 @@ test('HTTP/2: a flood ends its connection, is counted, and bans its address', as
   }
 })
 
-test('HTTP/2: large heads and broken frames are counted, and ban nobody', async () => {
+test('HTTP/2: oversized headers and malformed frames are rejected without banning the client', async () => {
   const node = await startServer(NONE_EXEMPT)
   const { proxy } = node.addresses
   const count = async (limit: string) =>
@@ -81,7 +81,7 @@ test('HTTP/2: large heads and broken frames are counted, and ban nobody', async 
   expect([await count('flood'), await count('proxy.limits.flood_ban')]).toEqual([0, 0])
 })
 
-test('HTTP/2: a connection with a frame that is not allowed is closed', async () => {
+test('HTTP/2: a DATA frame on a stream that was never opened closes the connection', async () => {
   const node = await startServer()
   const client = await dialHttp2(node.addresses.proxy)
   const closed = new Promise((resolve) => client.socket.once('close', resolve))
@@ -92,7 +92,7 @@ test('HTTP/2: a connection with a frame that is not allowed is closed', async ()
   ])
 })
 
-test('HTTP/2: the node closes a connection that its client leaves open', async () => {
+test('HTTP/2: the node fully closes an idle connection that the client leaves half-open', async () => {
   const node = await startServer(['--proxy.http.idle-timeout', '1ms'])
   const client = connect({
     port: node.addresses.proxy.port,

@@ -8,7 +8,7 @@ import { stateFolder } from '../support/state-folder.ts'
 
 const PASSPHRASE = 'correct horse battery staple'
 
-test('100,000 records are imported, and exported again', async () => {
+test('a backup of 100,000 records survives an import and export round trip', async () => {
   const records = Array.from({ length: 100_000 }, (_, index) => {
     const key = `jti:${1e6 + index}`
     return { kind: 'revocation', key, counter: 1, nodeId: 'n0', value: { sinceMs: 1 } }

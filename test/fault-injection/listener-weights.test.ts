@@ -60,7 +60,7 @@ async function responsesBy(
   return counts
 }
 
-test('weight: each service gets its part of the requests to every node', async () => {
+test('weight: requests to any node are split between services in proportion to their weights', async () => {
   const nodes = await threeNodes()
   const [first, second, third] = nodes
   const stable = { flags: ['--weight', '90', NO_LOG] }
@@ -81,7 +81,7 @@ test('weight: each service gets its part of the requests to every node', async (
   }
 })
 
-test('weight 0: a service gets no new sessions, keeps its own, and no request fails', async () => {
+test('weight 0: a service gets no new sessions but keeps its sticky ones, and no request fails', async () => {
   const [first, second, third] = await threeNodes()
   const options = { endpointIds: [ENDPOINT], settings: { affinity: 'cookie:r' } }
   const [old, other] = [await namedService('old'), await namedService('new')]
@@ -104,7 +104,7 @@ test('weight 0: a service gets no new sessions, keeps its own, and no request fa
   expect(body.toString()).toBe('old')
 })
 
-test('priority: the standby has the next request after the end of the main service', async () => {
+test('priority: requests fail over to the standby when the primary disconnects, and fail back when it returns', async () => {
   const [first, second, third] = await threeNodes()
   const standby = { flags: ['--priority', '2'] }
   await startAgent(second.addresses.upstream, await namedService('standby'), standby)
@@ -122,7 +122,7 @@ test('priority: the standby has the next request after the end of the main servi
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 
-test('share: an operator sets the weight of an agent on any node', async () => {
+test("weight override: an operator can set and clear a listener's weight through any node", async () => {
   const [first, second, third] = await threeNodes('', SECRET)
   await startAgent(first.addresses.upstream, await namedService('drained'))
   await startAgent(second.addresses.upstream, await namedService('other'))
@@ -146,7 +146,7 @@ const CANARY = `proxy:
       labels: [version=canary]
 `
 
-test('routes: a canary gets the requests that ask for it, as long as it is there', async () => {
+test('routes: requests with the canary header go to the canary, and fall back once it disconnects', async () => {
   const nodes = await threeNodes(CANARY)
   const [first, second, third] = nodes
   await startAgent(second.addresses.upstream, await namedService('stable'))

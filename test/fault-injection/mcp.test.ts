@@ -92,7 +92,7 @@ async function callOften(session: Session): Promise<void> {
   for (let i = 0; i < CALLS; i++) await call(session)
 }
 
-test('two replicas with sessions work through every node', async () => {
+test('MCP sessions on two stateful replicas work through every node', async () => {
   const nodes = await startCluster(3)
   const upstream = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
   await Promise.all([startReplica(upstream, 1), startReplica(upstream, 1)])
@@ -108,7 +108,7 @@ test.each([
   ['2026-07-28', 'auto'],
   ['2025-11-25', 'legacy'],
 ] as const)(
-  'replicas on SDK 2.x share the calls of a %s client without affinity',
+  'calls from an MCP %s client are balanced across stateless SDK 2.x replicas without affinity',
   async (revision, mode) => {
     const nodes = await startCluster(2)
     const [owner] = nodes as [ClusterMember]
@@ -146,7 +146,7 @@ test.each([
   },
 )
 
-test('MCP sessions go on while nodes are replaced, and end with their replica only', async () => {
+test('MCP sessions survive node replacement, and are lost only when their replica stops', async () => {
   const nodes = await startCluster(3, { flags: FLAGS })
   const upstream = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
   const proxy = await startBalancer(() => nodes.map(({ addresses }) => addresses.proxy))

@@ -36,7 +36,7 @@ async function proxyTo(node) {
   return { wire, ask }
 }
 
-test('No client ends the connection of a trusted proxy.', async () => {
+test("one client's stream resets and tiny frames do not close a trusted proxy's shared HTTP/2 connection", async () => {
   const { own } = await proxied()
   const { wire, ask } = await proxyTo(own)
   for (let i = 0; i < 3_000; i++) wire.send(frames.reset(ask('192.0.2.1', '/0'), 8))
@@ -52,7 +52,8 @@ test.each([
   ['other', 4 * WINDOW_BYTES],
   // These end on the tunnel, and wait only in the client's connection.
   ['own', WINDOW_BYTES / 2],
-])('unread responses cost only their client: %s node, %d bytes', async (way, responseBytes) => {
+])('at the buffer limit, only the client with many unread responses is reset (%s node, %d ' +
+  'bytes each)', async (way, responseBytes) => {
   const nodes = await proxied(['--limits.max-buffered-bytes', '8MiB'])
   const node = nodes[way]
   const { wire, ask } = await proxyTo(node)

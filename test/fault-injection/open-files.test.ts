@@ -24,7 +24,7 @@ async function startNode(...more) {
   return { node, portOf }
 }
 
-test('a node without descriptors logs it, and its admin port answers', async () => {
+test('a node that runs out of file descriptors logs it, and its admin port still responds', async () => {
   const { node, portOf } = await startNode()
   for (let i = 0; i < OPEN_FILES; i++) {
     const socket = connect(portOf('proxy'), '127.0.0.1')
@@ -40,7 +40,7 @@ test('a node without descriptors logs it, and its admin port answers', async () 
   expect(metrics).toContain('piko_log_lines_lost_total 0')
 })
 
-test('connections that came while workers had no descriptors are served afterwards', async () => {
+test('workers serve connections again after running out of file descriptors', async () => {
   // Each request that waits for this server takes one more descriptor of its worker.
   const forward = await HttpService.start(({ headers }, response) => {
     if (headers['x-forwarded-uri'] !== '/slow') response.writeHead(403).end()

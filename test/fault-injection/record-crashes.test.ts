@@ -52,12 +52,12 @@ async function admits(node: NodeProcess, jti: string): Promise<boolean> {
 describe.each([
   ['embedded', false],
   ['PostgreSQL', true],
-])('%s', (_, hasDatabase) => {
+])('records after a crash (%s store)', (_, hasDatabase) => {
   skipTestsIf(hasDatabase ? whyNoPostgres() : undefined)
   const storage = async () =>
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
 
-  test('nodes are killed right after a write: the next admits none of the tokens', async () => {
+  test('a revocation is enforced by the other nodes when the node that wrote it is killed immediately', async () => {
     const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
     const stays = await startNodeProcess('stays', flags)
     expect(await admits(stays, 'valid')).toBe(true)
@@ -74,7 +74,7 @@ describe.each([
     expect(admitted).toEqual([])
   }, 300_000)
 
-  test('the only node is killed right after each write: none is lost', async () => {
+  test('a single node that is killed right after each write loses no record', async () => {
     const flags = [...FLAGS, await storage()]
     for (let round = 0; round <= ROUNDS; round++) {
       const node = await startNodeProcess('n1', flags)
@@ -87,10 +87,10 @@ describe.each([
   })
 })
 
-describe('PostgreSQL', () => {
+describe('PostgreSQL outage', () => {
   skipTestsIf(whyNoPostgres())
 
-  test('no request fails while it is stopped, and a node starts meanwhile', async () => {
+  test('no request fails while PostgreSQL is down, and a new node can still start', async () => {
     const postgres = await startPostgres()
     const flags = [...FLAGS, `--state-url=${postgres.url}`]
     const owner = await startNodeProcess('owner', flags)
@@ -131,7 +131,8 @@ describe('PostgreSQL', () => {
 const OLDER = PREVIOUS_RELEASES.filter(({ version }) => version === '0.2.0')
 
 test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
-  'a roll from $version and back keeps all records, and leaves no node pulling',
+  'a rolling upgrade from $version and a rollback keep all records, and the record digests ' +
+    'converge',
   async ({ commit }) => {
     const previous = await Build.of(commit)
     onTestFinished(() => previous.remove())

@@ -57,7 +57,7 @@ async function service(text: string): Promise<HttpService> {
   return started
 }
 
-test('a node takes a changed file at SIGHUP, and no request fails', async () => {
+test('a node reloads its config file on SIGHUP without failing a request', async () => {
   const file = join(folderOfTest(), 'server.yaml')
   writeFileSync(file, serverYaml('timeout: 1m'))
   const { program, proxyPort, upstreamPort } = await startServer(file)
@@ -83,7 +83,7 @@ test('a node takes a changed file at SIGHUP, and no request fails', async () => 
   expect(stderr).not.toContain('/never')
 })
 
-test('a wrong file leaves a node as it is; what needs a restart is named', async () => {
+test('an invalid config file keeps the old config active, and settings that need a restart are logged', async () => {
   const file = join(folderOfTest(), 'server.yaml')
   writeFileSync(file, serverYaml('timeout: 1m'))
   const { program, proxyPort, isReloaded } = await startServer(file)
@@ -97,7 +97,7 @@ test('a wrong file leaves a node as it is; what needs a restart is named', async
   await program.line(/need a restart.*"settings":\["proxy.http.max_header_bytes"\]/)
 })
 
-test('an agent takes listeners in and out, and no request of the others fails', async () => {
+test('an agent reload adds, changes and removes listeners without failing requests to the remaining ones', async () => {
   const folder = folderOfTest()
   const serverFile = join(folder, 'server.yaml')
   writeFileSync(serverFile, serverYaml('timeout: 1m'))
@@ -128,7 +128,7 @@ test('an agent takes listeners in and out, and no request of the others fails', 
   expect(await agent.stop('SIGTERM')).toMatchObject({ code: 0 })
 })
 
-test('an agent sends the token that its file holds when it connects', async () => {
+test('an agent rereads its token file for every connection attempt', async () => {
   const folder = folderOfTest()
   const token = join(folder, 'token')
   writeFileSync(token, 'one\n')

@@ -71,7 +71,7 @@ async function sendMessage(client: Client): Promise<void> {
   expect(await client.socket.timeout(LOST_MS).emitWithAck('count')).toBe(client.sent)
 }
 
-test('socket.io without WebSockets loses no message while a node is replaced', async () => {
+test('socket.io over long polling loses no message while a node is replaced', async () => {
   const nodes = await startCluster(3, { flags: FLAGS })
   const upstream = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
   const proxy = await startBalancer(() => nodes.map(({ addresses }) => addresses.proxy))

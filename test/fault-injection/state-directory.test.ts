@@ -45,7 +45,7 @@ function agentOf(folder, url) {
   return new RunningProgram([BUNDLE, 'agent', 'http', 'pump', '1', ...flags], env)
 }
 
-test('a directory has one owner, even a frozen one, and its copies have none', async () => {
+test('a state directory stays locked even while its process is frozen, and a copy of it is not locked', async () => {
   const [folder, copies] = [stateFolder(), stateFolder()]
   const flags = [`--state-dir=${folder}`]
   const first = await startNodeProcess('first', [...flags, '--workers=2'])
@@ -68,10 +68,10 @@ test('a directory has one owner, even a frozen one, and its copies have none', a
   expect(readdirSync(folder).filter((name) => name.startsWith('owner.'))).toEqual([])
 })
 
-describe('as root', () => {
+describe('state directory tests that need root', () => {
   skipTestsIf(whyNoRoot())
 
-  test('two containers with the same process id own a directory one after another', async () => {
+  test('a second container with the same PID waits for the state directory lock until the first exits', async () => {
     const folder = stateFolder()
     const start = (host) => {
       const under = [...CONTAINER, 'sh', '-c', `hostname ${host} && ip link set lo up && exec "$@"`]
@@ -95,7 +95,7 @@ describe('as root', () => {
     return { folder, remount }
   }
 
-  test('an idle node reports a full, read-only or removed directory while it lasts', async () => {
+  test('an idle node reports a full, read-only or deleted state directory until it is fixed', async () => {
     const disk = smallDisk()
     const [folder, filler] = [join(disk.folder, 'state'), join(disk.folder, 'filler')]
     const store = await new FakeCluster().start('a', { folder })
@@ -126,7 +126,7 @@ describe('as root', () => {
     expect(readFileSync(join(folder, 'records.json'), 'utf8')).toContain('orders')
   })
 
-  test('a node that has crashed starts on a full disk, but a new one does not', async () => {
+  test('on a full disk, a crashed node can restart but a new node fails to start', async () => {
     const { folder } = smallDisk()
     const [flags, filler] = [[`--state-dir=${folder}/old`], join(folder, 'filler')]
     const first = await startNodeProcess('a', flags)
@@ -145,7 +145,7 @@ describe('as root', () => {
     expect(await blocked(await startNodeProcess('a', flags))).toEqual(['shop', 'users'])
   })
 
-  test('an agent owns its directory, and also runs on a read-only one', async () => {
+  test('an agent locks its state directory, and still starts if the directory is read-only', async () => {
     const { folder, remount } = smallDisk()
     const node = await RawService.start()
     onTestFinished(async () => node.close())
@@ -169,10 +169,10 @@ async function digestOf(node) {
   return entries.find(({ key }) => key === 'records').value.split(' ')[0]
 }
 
-describe.each(releases().filter(({ version }) => version !== '0.1.0'))('$version', (release) => {
+describe.each(releases().filter(({ version }) => version !== '0.1.0'))('state directory compatibility with $version', (release) => {
   skipTestsIf(whyNoPreviousRelease())
 
-  test('directories go back and forth, and times with fractions open', async () => {
+  test('a directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
     const build = await Build.of(release.commit)
     onTestFinished(() => build.remove())
     const flags = [SECRET, `--state-dir=${stateFolder()}`]

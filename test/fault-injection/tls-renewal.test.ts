@@ -96,7 +96,7 @@ class Load {
   }
 }
 
-test('under load a node takes new certificates, and no bad ones', async () => {
+test('a node under load reloads renewed certificates and ignores expired or corrupt ones', async () => {
   const [proxy, upstream] = [new CurrentFiles(), new CurrentFiles()]
   const node = await startNodeProcess('n1', [
     `--proxy.tls.cert=${proxy.cert}`,
@@ -143,7 +143,7 @@ test('under load a node takes new certificates, and no bad ones', async () => {
   expect(log.count('disconnected')).toBe(0)
 })
 
-test('an agent shows a renewed certificate from its next connection on', async () => {
+test('an agent presents a renewed client certificate on its next connection, and ignores a corrupt one', async () => {
   const files = new CurrentFiles()
   const log = new LogWatch()
   const { cert, key } = files

@@ -35,7 +35,7 @@ async function documentedReceiver(secret: string) {
   return { program, url: `http://127.0.0.1:${port}/` }
 }
 
-test('the receiver of the documentation gets events, and refuses forged and old ones', async () => {
+test('the example receiver from the docs accepts events, and rejects forged signatures and stale timestamps', async () => {
   const secret = `whsec_${Buffer.alloc(32, 7).toString('base64')}`
   const { program, url } = await documentedReceiver(secret)
   const webhooks = [{ url, secret: `${secret} whsec_${Buffer.alloc(24).toString('base64')}` }]
@@ -59,7 +59,7 @@ test('the receiver of the documentation gets events, and refuses forged and old 
 /** The port of a service that does not run: these tests send no requests. */
 const SERVICE = { port: 1 }
 
-test('an agent that flaps five times makes one online and one offline', async () => {
+test('an agent that flaps five times produces one endpoint.online and one endpoint.offline event', async () => {
   const receiver = await TestReceiver.start()
   const yaml = receiver.yaml(['endpoint.*'], 'events: { settle: 2s }')
   const node = await startServer([], yaml)
@@ -73,7 +73,7 @@ test('an agent that flaps five times makes one online and one offline', async ()
   expect(receiver.summary).toEqual(['endpoint.online my-endpoint', 'endpoint.offline my-endpoint'])
 })
 
-test('a roll of all nodes makes no event of endpoints and tunnels', async () => {
+test('a rolling restart of all nodes produces no endpoint or tunnel events', async () => {
   const receiver = await TestReceiver.start()
   const yaml = receiver.yaml(['endpoint.*', 'tunnel.*'], 'events: { settle: 2s }')
   const flags = ['--grace-period', '10s']
@@ -102,7 +102,7 @@ test('a roll of all nodes makes no event of endpoints and tunnels', async () => 
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(types.length)
 })
 
-test('a receiver that was down gets everything in order, and no id has two meanings', async () => {
+test('a receiver that was down later gets every event in order, and no event id is reused', async () => {
   const receiver = await TestReceiver.start()
   const yaml = receiver.yaml(['endpoint.*', 'tunnel.*'], 'events: { settle: 500ms }')
   const nodes = await startCluster(2, { yaml })
@@ -144,7 +144,7 @@ test('a receiver that was down gets everything in order, and no id has two meani
   }
 })
 
-test('the node that sends is killed with a full queue, and nothing is missing', async () => {
+test('no event is lost when the delivering node is killed with events in its queue', async () => {
   const receiver = await TestReceiver.start()
   const folder = mkdtempSync(join(tmpdir(), 'piko-webhook-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -175,7 +175,7 @@ test('the node that sends is killed with a full queue, and nothing is missing', 
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(101)
 })
 
-test('a restart with state_dir keeps waiting events, and repeats no online', async () => {
+test('a restart with state_dir keeps queued events, and does not repeat endpoint.online', async () => {
   const receiver = await TestReceiver.start()
   const folder = mkdtempSync(join(tmpdir(), 'piko-webhook-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -198,7 +198,7 @@ test('a restart with state_dir keeps waiting events, and repeats no online', asy
   expect(receiver.summary.toSorted()).toEqual(['endpoint.online shop', 'endpoint.online wiki'])
 })
 
-test('a node that started alone catches up with a node that it meets later', async () => {
+test('a node that started alone fetches the queued events of a node that it discovers later', async () => {
   const receiver = await TestReceiver.start()
   receiver.isUp = false
   const yaml = receiver.yaml(['endpoint.online'])
@@ -216,7 +216,7 @@ test('a node that started alone catches up with a node that it meets later', asy
   }, 20_000)
 })
 
-test('a clock that is two years ahead erases no event, now or at a start', async () => {
+test('a clock that is two years ahead does not expire queued events, at run time or on restart', async () => {
   const receiver = await TestReceiver.start()
   receiver.isUp = false
   const yaml = receiver.yaml(['endpoint.online'], 'events: { settle: 1h }')
@@ -241,7 +241,7 @@ test('a clock that is two years ahead erases no event, now or at a start', async
   await receiver.event(({ id }) => id === event.id)
 })
 
-test('two webhooks at one host are one series of each metric', async () => {
+test('two webhooks on the same host share one metric series', async () => {
   const { port, secret } = await TestReceiver.start()
   const webhooks = ['a', 'b'].map((path) => ({ url: `http://127.0.0.1:${port}/${path}`, secret }))
   const { text } = await adminPage(await startServer([], JSON.stringify({ webhooks })), '/metrics')
@@ -253,7 +253,7 @@ async function waitingEvents({ port }: HostPort): Promise<number> {
   return Number(/^piko_webhooks_waiting_events\{.*\} (\d+)$/m.exec(text)?.[1] ?? 0)
 }
 
-test('the documentation has every type of event with its meaning', () => {
+test('events.md lists every event type with its description', () => {
   const reference = readFileSync('docs/reference/events.md', 'utf8')
   const rows = Array.from(reference.matchAll(/^\| `([a-z]+\.[a-z]+)` \| (.*) \|$/gm))
   expect(Object.fromEntries(rows.map(([, type, meaning]) => [type, meaning]))).toEqual(EVENT_TYPES)

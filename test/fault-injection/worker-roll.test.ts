@@ -36,7 +36,7 @@ async function startNode(yaml: string, flags: readonly string[] = []) {
   return { ...node, metrics, write: (changed: string) => writeFileSync(file, changed) }
 }
 
-test('workers: a roll under load fails no request', async () => {
+test('workers: a rolling replacement after a config reload fails no request under load', async () => {
   const { service, release } = await startHeldService()
   const node = await startNode(BEFORE)
   const { program, proxy } = node

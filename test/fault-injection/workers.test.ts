@@ -43,7 +43,7 @@ async function successorStarted(node: NodeProcess, known: readonly number[]): Pr
   await node.program.line(new RegExp(`"worker started".*"pid":(?!(?:${known.join('|')})\\b)\\d`))
 }
 
-test('workers: each serves every endpoint, and the node counts for all of them', async () => {
+test("workers: every worker serves every endpoint, and the node's metrics sum over all workers", async () => {
   const { service } = await startHeldService()
   const node = await startTwo()
   await connectAgent(node, service)
@@ -57,7 +57,7 @@ test('workers: each serves every endpoint, and the node counts for all of them',
   expect(await metricOf(node, 'piko_node_info{node_id="n1"}')).toBe(1)
 })
 
-test('workers: one that is killed costs what is in flight on it, and is replaced', async () => {
+test('workers: a killed worker loses only its in-flight requests, and is replaced', async () => {
   const { service, release } = await startHeldService()
   const node = await startTwo()
   const [first, second] = await workersOf(node)
@@ -86,7 +86,7 @@ test('workers: one that is killed costs what is in flight on it, and is replaced
   expect(isAlive(second)).toBe(true)
 })
 
-test('workers: rebalancing gives a new worker its part of the tunnels', async () => {
+test('workers: rebalancing moves tunnels to a replacement worker', async () => {
   const { service } = await startHeldService()
   const settings = ['threshold=0.1', 'shed-rate=0.1', 'min-conns=1']
   const node = await startTwo(settings.map((setting) => `--upstream.rebalance.${setting}`))
@@ -110,14 +110,14 @@ test('workers: rebalancing gives a new worker its part of the tunnels', async ()
   expect(statuses).toEqual(new Set([200]))
 })
 
-test('workers: they end with the process that started them', async () => {
+test('workers: exit when their parent process is killed', async () => {
   const node = await startTwo()
   const pids = await workersOf(node)
   await node.program.stop('SIGKILL')
   await eventually(() => expect(pids.filter(isAlive)).toEqual([]))
 })
 
-test('workers: a node that is told to stop finishes the requests of all', async () => {
+test('workers: graceful shutdown completes the in-flight requests of every worker', async () => {
   const { service, release } = await startHeldService()
   const node = await startTwo()
   await connectAgent(node, service)
@@ -134,7 +134,7 @@ test('workers: a node that is told to stop finishes the requests of all', async 
   expect(await ended).toMatchObject({ code: 0 })
 })
 
-test('workers: a request that an agent declines goes to the agent at another worker', async () => {
+test('workers: a request that one agent declines is retried on an agent connected to another worker', async () => {
   const { service } = await startHeldService()
   const closed = await HttpService.start(() => {})
   await closed.close()
@@ -155,7 +155,7 @@ test('workers: a request that an agent declines goes to the agent at another wor
 })
 
 test.each([[[]], [['--cluster.secret', 'a secret of the cluster, long enough']]])(
-  'workers: other nodes relay to either, and see one node: %j',
+  'workers: peers see a single node, and relaying works in both directions (flags: %j)',
   async (flags) => {
     const { service } = await startHeldService()
     const node = await startTwo([...flags, '--grace-period=1s'])
@@ -187,7 +187,7 @@ test.each([[[]], [['--cluster.secret', 'a secret of the cluster, long enough']]]
   },
 )
 
-test('workers: a changed setting is in force on all of them', async () => {
+test('workers: a reloaded setting takes effect on every worker', async () => {
   const { service } = await startHeldService()
   const folder = mkdtempSync(join(tmpdir(), 'piko-workers-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))

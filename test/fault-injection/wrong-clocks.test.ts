@@ -61,13 +61,13 @@ async function admits(node: NodeProcess, claims: object): Promise<boolean> {
 describe.each([
   ['embedded', false],
   ['PostgreSQL', true],
-])('%s', (_, hasDatabase) => {
+])('clock skew (%s store)', (_, hasDatabase) => {
   skipTestsIf(hasDatabase ? whyNoPostgres() : undefined)
   const storage = async () => [
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`,
   ]
 
-  test('a node that is ten minutes slow revokes recent tokens, and makes no join key', async () => {
+  test('a node whose clock is ten minutes behind still revokes recent tokens, but refuses to create join keys', async () => {
     const flags = await storage()
     const right = await machine('right', flags).start()
     const wrong = machine('slow', hasDatabase ? flags : await storage())
@@ -88,7 +88,7 @@ describe.each([
     expect(await offsetOf(slow)).toBeCloseTo(0, -2)
   })
 
-  test('one start with a clock that is two years ahead erases nothing', async () => {
+  test('starting once with a clock that is two years ahead does not expire records or usage', async () => {
     const { start } = machine('a', await storage())
     const holdings = async (node: NodeProcess) => [
       (await api(node, '/tokens/revocations')).revocations.length,
@@ -113,7 +113,7 @@ describe.each([
   })
 })
 
-test('a node that was away for 40 days, and ran alone once, revives nothing', async () => {
+test('a node that rejoins after 40 days does not resurrect a deleted rule, even if it ran alone in between', async () => {
   const [a, b] = ['a', 'b'].map((id) => machine(id, [`--state-dir=${stateFolder()}`]))
   const stays = await a.start()
   const leaves = await b.start(0, [stays])

@@ -146,7 +146,7 @@ async function pastePage(shell: ReaderShell, page: string): Promise<void> {
   }
 }
 
-test('no block under "Operate" is left out without a row in a table', () => {
+test('every code block in the "Operate" guides is either run or listed as an exception', () => {
   expect(PAGES).toContain('manage/hardening.md')
   const leftOut = PAGES.flatMap((page) =>
     blocksIn(page)
@@ -162,7 +162,7 @@ test('no block under "Operate" is left out without a row in a table', () => {
   }
 })
 
-test('internet.md ends in a clean cluster, on which the pages under "Operate" work', async () => {
+test('following internet.md yields a healthy cluster, on which the commands of the "Operate" guides work', async () => {
   const { shell, pebble } = await publicMachine()
   await pasteInternet(shell, pebble)
   expect(await shell.until('piko server doctor')).not.toMatch(/^(warning|error|skipped) /m)

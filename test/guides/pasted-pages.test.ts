@@ -12,12 +12,12 @@ skipTestsIf(whyNoNamespaces())
 
 const PAGES = ['getting-started.md', ...pagesUnder('Jobs')]
 
-test('the index has job guides', () => {
+test('the docs index lists more than four guides under "Jobs"', () => {
   expect(PAGES.length).toBeGreaterThan(5)
 })
 
 test.each(PAGES)(
-  '%s works when pasted',
+  'the commands in %s work when pasted into a shell',
   async (page) => {
     const steps = stepsOf(readFileSync(join('docs', page), 'utf8'))
     expect(steps.some((step) => step.kind === 'run' && step.shown)).toBe(true)

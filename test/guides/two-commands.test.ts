@@ -8,7 +8,7 @@ import { DOMAIN, publicMachine } from './public-machine.ts'
 
 skipTestsIf(whyNoNamespaces() ?? PEBBLE_OBSTACLE)
 
-test('two commands give verified HTTPS that needs a token', { timeout: 300_000 }, async () => {
+test('piko init and the commands that it prints set up trusted HTTPS that requires a token', { timeout: 300_000 }, async () => {
   const { shell, pebble } = await publicMachine()
   const init = `piko init --domain ${DOMAIN} --email ops@example.com ${pebble}`
   const printed = await shell.until(init, `*.${DOMAIN}.`)

@@ -86,7 +86,7 @@ function nodeCommand(node: number): string {
   ].join(' ')
 }
 
-test('a delegated wildcard outlives a node, and serves new endpoints', async () => {
+test('a wildcard certificate with delegated DNS renews after a node is killed, and covers new endpoints', async () => {
   const [shell, directoryCa] = [new ReaderShell(), new TestAuthority()]
   await shell.until(`for i in 1 2 3 53 54 100; do ip address add 198.18.0.$i dev lo; done`)
   const pebble = `--acme.directory https://127.0.0.1:14000/dir --acme.root-cas ${directoryCa.cert}`

@@ -104,10 +104,10 @@ class Writer {
   }
 }
 
-describe.each(['state_dir', 'PostgreSQL'])('%s', (store) => {
+describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store) => {
   skipTestsIf(store === 'PostgreSQL' ? whyNoPostgres() : undefined)
 
-  test('what gets a 2xx is there on peers, after a crash or a stop, and in a backup', async () => {
+  test('every write that returns 2xx is present on peers, after a crash or restart, and in a backup', async () => {
     const [folder, crashed, backup] = [stateFolder(), stateFolder(), join(stateFolder(), 'backup')]
     const database = store === 'PostgreSQL' ? [`--state-url=${(await startPostgres()).url}`] : []
     const range = '--proxy.tcp-port-range=20000-29999'

@@ -71,7 +71,7 @@ const replacing = (from: string | RegExp, to: string) => (response: AuthorityRes
   body: String(response.body).replace(from, to),
 })
 
-test('AcmeClient: HTTP-01 gives a certificate, also for a name of more than 64 bytes', async () => {
+test('AcmeClient: obtains a certificate with HTTP-01, even for a name longer than 64 bytes', async () => {
   const names = [`${'a'.repeat(60)}.long.test`, 'short.test']
   const issued = await newClient().order(names, http)
   const certificate = new X509Certificate(issued.chain)
@@ -80,7 +80,7 @@ test('AcmeClient: HTTP-01 gives a certificate, also for a name of more than 64 b
   expect(published.size).toBe(0)
 })
 
-test('AcmeClient: TLS-ALPN-01 gives a certificate', async () => {
+test('AcmeClient: obtains a certificate with TLS-ALPN-01', async () => {
   const server = createTlsServer({ ALPNProtocols: ['acme-tls/1'] }, (socket) => {
     socket.on('error', () => {}).end()
   })
@@ -95,7 +95,7 @@ test('AcmeClient: TLS-ALPN-01 gives a certificate', async () => {
   expect(new X509Certificate(issued.chain).subjectAltName).toBe('DNS:alpn.test')
 })
 
-test('AcmeClient: a renewal names its predecessor once, and needs no second proof', async () => {
+test('AcmeClient: only the first renewal sets `replaces`, and renewals reuse the authorization', async () => {
   const client = newClient()
   const { chain } = await client.order(['renew.test'], http)
   const none = { ...http, present: () => Promise.reject(new Error('not needed')) }
@@ -106,7 +106,7 @@ test('AcmeClient: a renewal names its predecessor once, and needs no second proo
   expect(orders.map(({ replaces }) => replaces !== undefined)).toEqual([false, true, false, false])
 })
 
-test('AcmeClient: it reads the window of ARI, and refuses an empty one', async () => {
+test('AcmeClient: reads the ARI renewal window, and rejects an empty one', async () => {
   const client = newClient()
   const { chain } = await client.order(['ari.test'], http)
   await pebble.setRenewalWindow(chain, new Date(1_000), new Date(2_000))
@@ -130,7 +130,7 @@ test('AcmeClient: it reads the window of ARI, and refuses an empty one', async (
 })
 
 test.each(['authZ', 'chalZ', 'my-order', 'finalize-order', 'certZ'])(
-  'AcmeClient: another client finishes an order that was stopped after %s',
+  'AcmeClient: a new client resumes an order that was interrupted after the %s request',
   async (step) => {
     const names = [`${step.toLowerCase()}.resume.test`]
     const accountKey = newPrivateKey()
@@ -149,7 +149,7 @@ test.each(['authZ', 'chalZ', 'my-order', 'finalize-order', 'certZ'])(
   },
 )
 
-test('AcmeClient: a failed proof is explained, and its order gives way to a new one', async () => {
+test('AcmeClient: reports why a challenge failed, and places a new order instead of resuming the failed one', async () => {
   const client = newClient()
   let resume: PlacedOrder | undefined
   const wrong = { ...http, present: (it, signal) => http.present({ ...it, token: 'x' }, signal) }
@@ -164,7 +164,7 @@ test('AcmeClient: a failed proof is explained, and its order gives way to a new 
   expect(pebble.orderCount('wrong.test')).toBe(3)
 })
 
-test('AcmeClient: a rate limit is reported with its wait, and not tried again', async () => {
+test('AcmeClient: reports a rate limit with its Retry-After, and does not retry', async () => {
   const client = newClient()
   const { chain } = await client.order(['limit.test'], http)
   const detail = `too\n\u001B[1m many${'!'.repeat(9_999)}`
@@ -178,7 +178,7 @@ test('AcmeClient: a rate limit is reported with its wait, and not tried again', 
   expect(pebble.requests).toHaveLength(1)
 })
 
-test('AcmeClient: polls obey Retry-After', async () => {
+test('AcmeClient: polling honours Retry-After', async () => {
   change('chalZ', ({ headers }) => ({ headers: { ...headers, 'retry-after': '1' } }))
   await newClient().order(['patient.test'], http)
   const waitedMs = requestsTo('authZ').at(-1)!.timeMs - requestsTo('chalZ').at(-1)!.timeMs
@@ -197,7 +197,7 @@ test.each([
   ['authZ', stuck('pending'), 100, 'undecided', 'not decided on the http-01 challenge'],
   ['authZ', stuck('pending', { error: { detail: 'no route' } }), 20, 'validation', 'no route'],
   ['finalize-order', stuck('processing'), 100, 'timeout', 'still processing'],
-])('AcmeClient: the wait after %s ends (%#)', async (step, edit, seconds, code, text) => {
+])('AcmeClient: gives up on an order that is stuck after the %s request (%#)', async (step, edit, seconds, code, text) => {
   const now = performance.now.bind(performance)
   let aheadMs = 0
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + aheadMs)
@@ -215,7 +215,7 @@ test.each([
   expect(aheadMs).toBeLessThanOrEqual(5 * seconds * 1_000)
 })
 
-test('AcmeClient: a valid order is downloaded also after its end', async () => {
+test('AcmeClient: downloads the certificate of a valid order even after the order has expired', async () => {
   const client = newClient()
   let resume: PlacedOrder | undefined
   const { chain } = await client.order(['late.test'], http, {
@@ -227,11 +227,11 @@ test('AcmeClient: a valid order is downloaded also after its end', async () => {
 })
 
 test.each([
-  ['its account', true, 4, [200]],
-  ['its key, if that is compromised', true, 1, [200]],
-  ['its key, for another account', false, 4, [403, 200]],
-  ['its key, without an account', undefined, 0, [200]],
-])('AcmeClient: it revokes a certificate with %s', async (_, isOwner, reason, statuses) => {
+  ['the account that ordered it', true, 4, [200]],
+  ['its private key, on key compromise', true, 1, [200]],
+  ['its private key, from another account', false, 4, [403, 200]],
+  ['its private key, without an account', undefined, 0, [200]],
+])('AcmeClient: revokes a certificate using %s', async (_, isOwner, reason, statuses) => {
   const { signal } = new AbortController()
   const owner = newClient()
   const { chain, key } = await owner.order(['revoked.test'], http)
@@ -259,7 +259,7 @@ test.each([
   )
 })
 
-test('AcmeClient: it orders a profile that is offered, and takes the preferred chain', async () => {
+test('AcmeClient: orders only a profile that the CA offers, and selects the preferred chain', async () => {
   const options = { httpPort: pebble.httpPort, profiles: { week: 7 * 86_400 }, alternateRoots: 2 }
   const rich = await Pebble.start({ ...options, reusesAuthorizations: true })
   const client = newClient({}, rich)
@@ -279,7 +279,7 @@ test('AcmeClient: it orders a profile that is offered, and takes the preferred c
   expect(rootsOf((await order({ preferredChain })).chain)).toEqual([usual])
 })
 
-test('AcmeClient: it names the page at which new terms wait', async () => {
+test('AcmeClient: the error for new terms of service includes the URL to visit', async () => {
   const type = 'urn:ietf:params:acme:error:userActionRequired'
   const body = JSON.stringify({ type, detail: 'new terms', instance: 'https://ca.test/agree' })
   pebble.intercept = ({ resource }, pass) =>
@@ -289,7 +289,7 @@ test('AcmeClient: it names the page at which new terms wait', async () => {
   )
 })
 
-test('AcmeClient: it stops after ten refused nonces', async () => {
+test('AcmeClient: gives up after ten badNonce errors', async () => {
   pebble.intercept = ({ resource }, pass) =>
     resource === 'sign-me-up' ? problem(400, { type: 'badNonce', detail: 'no' }) : pass()
   await expect(newClient().order(['nonce.test'], http)).rejects.toMatchObject({ type: 'badNonce' })
@@ -309,13 +309,13 @@ test.each([
   ['authZ', replacing('http-01', 'http-02'), 'offers no http-01 challenge for bad.test'],
   ['certZ', () => ({ body: other.cert }), 'is for another key'],
   ['certZ', ({ body }) => ({ body: `${String(body)}${other.key}` }), 'other than certificates'],
-])('AcmeClient: it refuses a bad response of %s (%#)', async (resource, edit, message) => {
+])('AcmeClient: rejects an invalid response to the %s request (%#)', async (resource, edit, message) => {
   change(resource, edit)
   const error = await newClient().order(['bad.test'], http).catch(describeError)
   expect(error).toContain(message)
 })
 
-test('AcmeClient: it names an authority that is down or not trusted', async () => {
+test('AcmeClient: reports a CA that is unreachable or has an untrusted certificate', async () => {
   const untrusting = newClient({ tls: new ClientTls({ rootCas: pebble.rootPem }) })
   const failure = { code: 'network', message: expect.stringContaining('certificate') }
   await expect(untrusting.order(['down.test'], http)).rejects.toMatchObject(failure)
@@ -323,7 +323,7 @@ test('AcmeClient: it names an authority that is down or not trusted', async () =
   await expect(newClient().order(['down.test'], http)).rejects.toThrow('no answer from https://')
 })
 
-test('AcmeClient: an external account is bound once, by its key', async () => {
+test('AcmeClient: external account binding needs the right HMAC key, and only at registration', async () => {
   const strict = await Pebble.start({ requiresBinding: true, httpPort: pebble.httpPort })
   const order = (options: object) => newClient(options, strict).order(['bound.test'], http)
   const bound = (key: string) => ({ keyId: strict.binding.keyId, hmacKey: new SecretText(key) })

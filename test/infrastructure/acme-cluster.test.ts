@@ -113,7 +113,7 @@ async function balance(port: number, targets: () => HostPort[]): Promise<void> {
 test.each([
   ['http-01', HOST],
   ['dns-01', '*.piko.test'],
-])('with %s, one order gives all nodes their certificate', async (challenge, name) => {
+])('with %s, a single order provides the certificate for all nodes', async (challenge, name) => {
   const pebble = await Pebble.start()
   const cluster = await AcmeCluster.start(pebble, challenge)
   await Promise.all(cluster.nodes.map((node) => cluster.connect('shop', node)))
@@ -121,7 +121,7 @@ test.each([
   expect(pebble.orders.map(({ names }) => names)).toEqual([[name]])
 })
 
-test('another node finishes the order of a killed one, and a restart orders nothing', async () => {
+test('another node completes the order of a killed node, and a cluster restart does not order again', async () => {
   const pebble = await Pebble.start()
   const cluster = await AcmeCluster.start(pebble, 'tls-alpn-01')
   const isInOrder = new Promise<void>((resolve) => {
@@ -152,7 +152,7 @@ test('another node finishes the order of a killed one, and a restart orders noth
   expect(pebble.orders.map(({ names }) => names)).toEqual([[HOST], ['later.piko.test']])
 })
 
-test('certificates of 30 s renew twice under load without a failure', async ({ annotate }) => {
+test('30-second certificates renew twice under load without a failed request', async ({ annotate }) => {
   const pebble = await Pebble.start({ lifetimeSeconds: 30 })
   // Pebble's window is the whole lifetime. This one gives renewals after a third of it.
   pebble.intercept = async (_, pass) => {

@@ -8,7 +8,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(PEBBLE_OBSTACLE ?? whyNoPostgres())
 
-test('with PostgreSQL, nodes order once, and a node without a disk has the result', async () => {
+test('with PostgreSQL, the cluster orders a certificate once, and a later diskless node loads it', async () => {
   const [pebble, postgres] = await Promise.all([Pebble.start(), startPostgres()])
   const flags = [
     `--acme.directory=${pebble.directory}`,

@@ -52,7 +52,7 @@ function order(pebble: Pebble, names: string[], config: object) {
 
 const NAMES = ['*.example.test', 'example.test']
 
-test('dnsSolver: a hook proves a wildcard and its base name, after the delay', async () => {
+test('dnsSolver: a hook validates a wildcard and its base domain, after the propagation delay', async () => {
   const pebble = await Pebble.start()
   const { chain } = await order(pebble, NAMES, { hook: pebble.hook, delayMs: 1_000 })
   expect(new X509Certificate(chain).checkHost('a.example.test')).toBe('*.example.test')
@@ -64,14 +64,14 @@ test('dnsSolver: a hook proves a wildcard and its base name, after the delay', a
   )
 })
 
-test('dnsSolver: RFC 2136 proves a wildcard and its base name, and leaves no record', async () => {
+test('dnsSolver: RFC 2136 updates validate a wildcard and its base domain, and the TXT records are removed', async () => {
   const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
   const { chain } = await order(pebble, NAMES, { rfc2136: rfc2136() })
   expect(new X509Certificate(chain).checkHost('example.test')).toBe('example.test')
   expect(await bind.txt('_acme-challenge.example.test')).toEqual([])
 })
 
-test.each(KEY_ALGORITHMS)('updateZone: %s adds and removes single values', async (keyAlgorithm) => {
+test.each(KEY_ALGORITHMS)('updateZone: adds and removes individual TXT values with a %s key', async (keyAlgorithm) => {
   const key = { keyName: keyAlgorithm, keyAlgorithm, zone: 'example.test' }
   const name = `${keyAlgorithm}.example.test.`
   for (const value of ['one', 'two', 'two'])
@@ -81,7 +81,7 @@ test.each(KEY_ALGORITHMS)('updateZone: %s adds and removes single values', async
   expect(await bind.txt(name)).toEqual(['two'])
 })
 
-test('updateZone: it follows an alias into another zone', async () => {
+test('updateZone: follows a CNAME into another zone', async () => {
   expect(await update({}, { name: '_acme-challenge.alias.fixed.test.' })).toBeUndefined()
   expect(await bind.txt('proof.example.test')).toEqual(['one'])
 })
@@ -91,7 +91,7 @@ test.each([
   ['_acme-challenge.far', '_acme-challenge.far'],
   ['_acme-challenge.shop.far', '_acme-challenge.shop.far'],
   ['_acme-challenge.own.far', 'own'],
-])('updateZone: below a wildcard that is an alias, the record of %s is at %s', async (from, to) => {
+])('updateZone: under a wildcard CNAME, the TXT record for %s is written at %s', async (from, to) => {
   const name = `${from}.example.test.`
   expect(await update({}, { name })).toBeUndefined()
   expect(await bind.txt(`${to}.example.test`)).toEqual(['one'])
@@ -99,7 +99,7 @@ test.each([
   expect(await update({}, { name, action: 'cleanup' })).toBeUndefined()
 })
 
-test('dnsSolver: the records go to the target that the settings name', async () => {
+test('dnsSolver: writes the TXT records at the configured target name', async () => {
   const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
   // With a zone, Piko asks for no alias.
   const config = { rfc2136: rfc2136({ zone: 'example.test' }), target: 'Own.example.test' }
@@ -114,13 +114,13 @@ test.each([
   [{}, { name: 'a.fixed.test.' }, 'REFUSED for the zone fixed.test.'],
   [{}, { name: 'a.other.test.' }, 'no zone for a.other.test.'],
   [{ zone: 'example.test' }, { name: 'a.other.test.' }, 'NOTZONE'],
-])('updateZone: a refusal is explained (%#)', async (changes, txt, message) => {
+])('updateZone: explains why an update was rejected, without leaking the secret (%#)', async (changes, txt, message) => {
   const error = await update(changes, txt)
   expect(error).toContain(message)
   expect(error).not.toContain(bind.secret)
 })
 
-test('updateZone: a wrong clock is named', async () => {
+test('updateZone: reports clock skew as BADTIME', async () => {
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000 })
   onTestFinished(() => void vi.useRealTimers())
   expect(await update({})).toContain('BADTIME')
@@ -143,7 +143,7 @@ async function relayed(edit: (response: Buffer) => Buffer) {
   return { server: { host: '127.0.0.1', port }, zone: 'example.test' }
 }
 
-test('updateZone: it believes only the signed response to its own request', async () => {
+test('updateZone: rejects replayed, tampered, unsigned and malformed responses', async () => {
   let first: Buffer | undefined
   const replaying = await relayed((response) => (first ??= response))
   expect(await update(replaying)).toBeUndefined()

@@ -109,7 +109,7 @@ const times = (length, cause) => Array.from({ length }, () => cause)
  * that fail. `shows` is the end, which is a valid certificate by default.
  */
 const HABITS = {
-  'issues slowly, while the node restarts': {
+  'is still issuing while the node restarts': {
     habit: async (_, { resource }, pass) =>
       resource === 'finalize-order' ? changed(await pass(), processing, '600') : pass(),
     meanwhile: async (scene) => {
@@ -119,7 +119,7 @@ const HABITS = {
     },
     orders: 1,
   },
-  'issues, loses its response, and is down for long': {
+  'issues, drops the response, and then has a long outage': {
     habit: async ({ causes }, { resource }, pass) => {
       if (resource === 'finalize-order') return pass().then(() => 'drop')
       return count('finalize-order') > 0 && causes.length < 4 ? outage() : pass()
@@ -127,7 +127,7 @@ const HABITS = {
     causes: [/no answer/, ...times(3, /503/)],
     orders: 1,
   },
-  'can never finalize one order': {
+  'always fails to finalize the first order': {
     habit: (_, { resource }, pass) =>
       resource === 'finalize-order' && isFirstOrder() ? outage() : pass(),
     causes: times(3, /back soon/),
@@ -155,7 +155,7 @@ const HABITS = {
       })
     },
   },
-  'asks a poll to wait for a day': {
+  'sends a Retry-After of one day while issuing': {
     habit: async (_, { resource }, pass) =>
       resource === 'finalize-order' ? changed(await pass(), processing, '86400') : pass(),
     orders: 1,
@@ -186,7 +186,7 @@ const HABITS = {
     orders: 0,
     accounts: 2,
   },
-  'refuses the name to a living account': {
+  'denies the name to a valid account': {
     habit: (_, { resource }, pass) =>
       resource === 'order-plz'
         ? problem(403, { type: 'unauthorized', detail: 'not yours' })
@@ -219,7 +219,7 @@ const HABITS = {
     issued: 2,
     orders: 2,
   },
-  'always wants a renewal now': {
+  'always suggests immediate renewal': {
     habit: async (_, { resource }, pass) => {
       const suggestedWindow = { start: new Date(0), end: new Date(1_000) }
       const advice = () => ({ suggestedWindow, explanationURL: 'https://ca.test/incident' })
@@ -229,7 +229,7 @@ const HABITS = {
     shows: { next_attempt: inMinutes(5, 10), explanation_url: 'https://ca.test/incident' },
     orders: 2,
   },
-  'has a rate limit': {
+  'rate-limits new orders': {
     habit: (_, { resource }, pass) =>
       resource === 'order-plz'
         ? problem(429, { type: 'rateLimited', detail: 'too many', retryAfter: '86400' })
@@ -241,7 +241,7 @@ const HABITS = {
   },
 }
 
-test.each(Object.entries(HABITS))('an authority that %s', async (_, row) => {
+test.each(Object.entries(HABITS))('a node copes with a CA that %s', async (_, row) => {
   const { habit, causes = [], shows = {}, issued = 1, orders, accounts = 1 } = row
   const scene = new Scene()
   pebble.requests.length = 0

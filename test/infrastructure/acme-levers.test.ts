@@ -61,7 +61,7 @@ async function failForLong(node) {
   await recordsOf(node).put(PROGRESS, WILDCARD, later, expiresAtMs)
 }
 
-test('renew ends the wait, at any node, and then replaces the key', async () => {
+test('renew skips the failure backoff on any node, and renewing a valid certificate replaces its key', async () => {
   const pebble = await Pebble.start()
   pebble.intercept = refusing(BROKEN)
   const n1 = await startMember('n1', [...flagsOf(pebble), ...byDns(pebble)])
@@ -80,7 +80,7 @@ test('renew ends the wait, at any node, and then replaces the key', async () => 
   expect(unknown.stderr).toContain('no automatic certificate for "shop.piko.test"; *.piko.test cov')
 })
 
-test('a request during an attempt that fails is not lost, and drops its order', async () => {
+test('a renew request made during a failing attempt is not lost, and starts a new order', async () => {
   const pebble = await Pebble.start()
   let fail
   pebble.intercept = async ({ resource }, pass) =>
@@ -95,7 +95,7 @@ test('a request during an attempt that fails is not lost, and drops its order', 
   expect(pebble.orderCount()).toBe(2)
 })
 
-test('other settings end the wait, but not a rate limit, which renew names', async () => {
+test('a config change resets the failure backoff but not a CA rate limit, which renew overrides with a warning', async () => {
   const pebble = await Pebble.start()
   const flags = [...flagsOf(pebble), ...byDns(pebble)]
   pebble.intercept = refusing(BROKEN)
@@ -119,7 +119,7 @@ test('other settings end the wait, but not a rate limit, which renew names', asy
   await shows(third, { state: 'valid' })
 })
 
-test('revoke replaces a certificate, also after a new account', async () => {
+test('revoke revokes and replaces a certificate, even after the ACME account was replaced', async () => {
   const pebble = await Pebble.start()
   const node = await startMember('n1', [...flagsOf(pebble), ...byDns(pebble)])
   await shows(node, { state: 'valid' })
@@ -153,7 +153,7 @@ test('revoke replaces a certificate, also after a new account', async () => {
   })
 })
 
-test('renew orders a deferred name, and revoke deletes what nothing needs', async () => {
+test('renew orders a name deferred by the weekly budget, and revoke deletes an unused certificate', async () => {
   const pebble = await Pebble.start()
   const own = [`--proxy.bind-addr=127.0.0.1:${pebble.tlsPort}`, '--acme.weekly-budget=0']
   const node = await startMember('n1', [...flagsOf(pebble), ...own])

@@ -67,11 +67,11 @@ async function visit({ addresses }: RunningServer, { rootPem: ca }: Pebble, host
 test.each([
   ['is down', () => 'drop' as const, /./],
   [
-    'refuses with a rate limit',
+    'rate-limits orders',
     () => problem(429, { type: 'rateLimited', detail: 'too many', retryAfter: '7200' }),
     /rateLimited: too many/,
   ],
-])('while the authority %s, the certificate before serves', async (how, reply, cause) => {
+])('while the CA %s, the previous certificate stays in use', async (how, reply, cause) => {
   const [pebble, next] = await Promise.all([Pebble.start(), Pebble.start()])
   const folder = stateFolder()
   const first = await startMember('n1', [...flagsOf(pebble, folder), ...byDns(pebble)])
@@ -114,7 +114,7 @@ test.each([
   }
 })
 
-test('only endpoints that are online get orders, within a budget that lasts', async () => {
+test('certificates are only ordered for online endpoints, within a weekly budget that survives restarts', async () => {
   const pebble = await Pebble.start()
   const folder = stateFolder()
   const flags = [...flagsOf(pebble, folder), atTlsPort(pebble), '--acme.weekly-budget=2']
@@ -156,7 +156,7 @@ test('only endpoints that are online get orders, within a budget that lasts', as
   expect(ordered).toEqual(['shop.piko.test', 'wiki.piko.test'])
 })
 
-test('another type of challenge follows one that failed', async () => {
+test('a failed challenge falls back to another challenge type', async () => {
   const pebble = await Pebble.start()
   const flags = [...flagsOf(pebble), `--proxy.redirect-addr=127.0.0.1:${pebble.httpPort}`]
   const node = await startMember('n1', [...flags, '--proxy.public-url=https://piko.test'])
@@ -165,7 +165,7 @@ test('another type of challenge follows one that failed', async () => {
   expect(types).toEqual(['tls-alpn-01', 'http-01'])
 })
 
-test('HTTP-01 follows a redirect to a port without a certificate', async () => {
+test('HTTP-01 succeeds through a redirect to an HTTPS port that has no certificate yet', async () => {
   const pebble = await Pebble.start()
   const balancer = createHttpServer(({ url }, response) => {
     response.writeHead(301, { location: `https://piko.test:${pebble.tlsPort}${url}` }).end()
@@ -187,7 +187,7 @@ test('HTTP-01 follows a redirect to a port without a certificate', async () => {
   expect(node.log.count('the authority does not offer acme.preferred_chain')).toBe(1)
 })
 
-test('an account without a URL in its record is kept, and gets one', async () => {
+test('a stored account without a URL is kept, and its URL is filled in', async () => {
   const pebble = await Pebble.start()
   const flags = [...flagsOf(pebble), ...byDns(pebble)]
   const node = await startMember('n1', flags)
@@ -203,7 +203,7 @@ test('an account without a URL in its record is kept, and gets one', async () =>
   await eventually(() => expect(records.list(ACCOUNT)[0].value).toEqual(before.value))
 })
 
-test('another node finishes the order of one that has gone, and renews later', async () => {
+test('another node completes the order of a stopped node, and later renews the certificate', async () => {
   const pebble = await Pebble.start({ lifetimeSeconds: 12 })
   pebble.intercept = async ({ resource }, pass) =>
     resource === 'finalize-order' ? new Promise(() => {}) : pass()
@@ -219,7 +219,7 @@ test('another node finishes the order of one that has gone, and renews later', a
   ])
 })
 
-test('the renewal is planned within the window that the authority advises', async () => {
+test("renewal is scheduled within the CA's suggested ARI window", async () => {
   const pebble = await Pebble.start()
   const [start, end] = [10, 11].map((days) => new Date(Date.now() + days * 86_400_000))
   const body = JSON.stringify({ suggestedWindow: { start, end } })
@@ -230,7 +230,7 @@ test('the renewal is planned within the window that the authority advises', asyn
   await shows(node, WILDCARD, { state: 'valid', next_attempt: expect.toSatisfy(isWithin) })
 })
 
-test('a node that lacks the records of its cluster orders nothing', async () => {
+test("a node that has not synced the cluster's records orders no certificate", async () => {
   const pebble = await Pebble.start()
   const silent = createServer((socket) => socket.on('error', () => {}).resume())
   await once(silent.listen(0, '127.0.0.1'), 'listening')
@@ -247,7 +247,7 @@ test('a node that lacks the records of its cluster orders nothing', async () => 
   expect(pebble.requests).toEqual([])
 })
 
-test('in a roll to another authority, the older nodes leave its certificates alone', async () => {
+test('during a rolling switch to another CA, nodes with the old config do not replace the new certificates', async () => {
   const [before, after] = await Promise.all([Pebble.start(), Pebble.start()])
   const n1 = await startMember('n1', [...flagsOf(before), ...byDns(before)])
   await n1.log.logged('certificate issued')
@@ -257,7 +257,7 @@ test('in a roll to another authority, the older nodes leave its certificates alo
   expect([before.orderCount(), after.orderCount()]).toEqual([1, 1])
 })
 
-test('private keys leave a node only in a sealed backup, which spares the orders', async () => {
+test('private keys are only exported in an encrypted backup, and restoring it avoids new orders', async () => {
   const pebble = await Pebble.start()
   const [folder, own] = [stateFolder(), stateFolder()]
   const node = await startMember('n1', [...flagsOf(pebble, folder), ...byDns(pebble)])

@@ -94,7 +94,7 @@ async function alertFires(node) {
   }
 }
 
-test('when a renewal fails near the end, alert, event, doctor and headline say so', async () => {
+test('a renewal that fails close to expiry is reported by an alert, an event, doctor and the dashboard', async () => {
   const pebble = await Pebble.start({ lifetimeSeconds: 6 * 86_400 })
   const [n1, n2] = await startPair(pebble, ['--proxy.public-url=https://piko.test'])
   await eventually(async () => expect(await statesOf(n2)).toEqual({ 'piko.test': 'valid' }))
@@ -138,7 +138,7 @@ test('when a renewal fails near the end, alert, event, doctor and headline say s
   expect(await alertFires(n2)).toBe(true)
 })
 
-test('only names that clients ask for are ordered, and agents hear of those without', async () => {
+test('certificates are only ordered for HTTP endpoints, and agents are notified when a name gets none', async () => {
   const pebble = await Pebble.start()
   const flags = ['--proxy.public-url=https://*.piko.test', '--acme.weekly-budget=3']
   const hosts = "proxy: {hosts: [{host: '*.customer.test', endpoint: my_app}]}"

@@ -51,7 +51,7 @@ test.each([
   ['+rec caa piko.test', `REFUSED | qr rd | ${EDNS}`],
   [`ch txt ${ZONE}`, `REFUSED | qr | ${EDNS}`],
   [`axfr ${ZONE}`, `REFUSED | qr | ${EDNS} | failed`],
-])('dig %s', async (query, expected) => {
+])('the ACME name server answers dig %s correctly', async (query, expected) => {
   const server = new NameServer(() => {})
   onTestFinished(() => server.close())
   delegated(server.zones)
@@ -59,7 +59,7 @@ test.each([
   expect(await dig(port, query)).toBe(expected)
 })
 
-test('a node answers for the domain of its public URL, and for others after a reload', async () => {
+test("a node answers DNS queries for its public URL's domain, and for the configured domains after a reload", async () => {
   const port = await reservedPort()
   const flags = [`--acme.dns.bind-addr=127.0.0.1:${port}`, '--proxy.public-url=https://*.piko.test']
   const node = await startServer(flags)

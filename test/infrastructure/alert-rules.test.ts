@@ -63,11 +63,11 @@ function rendered(template: string, { labels, value = '' }: AlertCase): string {
     .replaceAll(/{{ \$value[^}]*}}/g, value)
 }
 
-test('promtool accepts the rules', () => {
+test('promtool accepts the alert rules', () => {
   expect(promtool('check', 'rules', ...ALERT_FILES)).not.toContain('FAILED')
 })
 
-test('each alert fires when it should, with a message that can be read', SLOW, () => {
+test('each alert fires on its failure case, with the expected labels and annotations', SLOW, () => {
   const output = evaluate('fires', (rule) => {
     const alertCase = caseOf(rule)
     const annotations = Object.entries(rule.annotations).map(([name, template]) => [
@@ -84,7 +84,7 @@ test('each alert fires when it should, with a message that can be read', SLOW, (
   expect(output.match(/SUCCESS/g)).toHaveLength(rules.length)
 })
 
-test('each alert is silent while there is no reason for it', SLOW, () => {
+test('no alert fires on healthy series', SLOW, () => {
   const output = evaluate('silent', () => [])
   expect(output.match(/SUCCESS/g)).toHaveLength(rules.length)
 })

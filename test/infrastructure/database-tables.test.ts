@@ -61,7 +61,7 @@ const DROP = `DROP TABLE ${TABLES}, piko_cluster`
 const OLD = StoredState.all().find(({ version }) => version === '0.3.0') as StoredState
 const OLD_TABLES = OLD.read('postgresql.sql').replaceAll(/^\\.*$/gm, '')
 
-test('tables follow the secrets of their cluster, and a stranger gets nothing', async () => {
+test('the tables stay usable across a cluster secret rotation, and another cluster cannot read or write them', async () => {
   const postgres = await startPostgres()
   const first = await load(postgres.url, 'a')
   await first.put(BLOCK, 'orders', {})
@@ -86,13 +86,13 @@ test('tables follow the secrets of their cluster, and a stranger gets nothing', 
   expect(keysOf(owner, BLOCK)).toEqual(['orders'])
 })
 
-test('of clusters that start together on an empty database, one gets it', async () => {
+test('when several clusters start on the same empty database, exactly one claims it', async () => {
   const { url } = await startPostgres()
   const nodes = await Promise.all(Array.from('abcd', async (secret) => load(url, secret)))
   expect(nodes.filter((node) => node.readings().isDatabaseUp)).toHaveLength(1)
 })
 
-test('a node warns if the tables have a writer with its secret that it does not know', async () => {
+test('a node warns when an unknown node with the same secret writes to the tables', async () => {
   const [{ url }, logger] = [await startPostgres(), new RecordingLogger()]
   const [node, twin] = [await load(url, 'a', logger), await load(url, 'a')]
   await node.put(BLOCK, 'orders', {})
@@ -101,7 +101,7 @@ test('a node warns if the tables have a writer with its secret that it does not 
   await eventually(() => expect(logger.messages).toContain('an unknown node writes to the tables'))
 })
 
-test("a node with a stranger's tables stays unready, and logs the way on", async () => {
+test('a node whose tables belong to another cluster stays unready, and logs how to fix it', async () => {
   const { url } = await startPostgres()
   const flags = (letter: string) => [`--state-url=${url}`, `--cluster.secret=${letter.repeat(32)}`]
   await (await startMember('n1', flags('a'))).stop()
@@ -113,7 +113,7 @@ test("a node with a stranger's tables stays unready, and logs the way on", async
   await startMember('n2', [...flags('c'), `--cluster.previous-secrets=${'a'.repeat(32)}`])
 })
 
-test("PUBLIC and Supabase's roles lose their rights, on new and old tables", async () => {
+test('privileges of PUBLIC and the Supabase roles are revoked on new and migrated tables', async () => {
   const postgres = await startPostgres()
   const roles = 'anon, authenticated, service_role'
   await postgres.query(`CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE service_role;
@@ -135,7 +135,7 @@ test("PUBLIC and Supabase's roles lose their rights, on new and old tables", asy
   await eventually(async () => expect(await readers()).toBe('backup|5\n'))
 })
 
-test('a user who may not migrate goes on with a warning, also after the owner has', async () => {
+test('a database user without migration privileges gets a warning, and works before and after the owner migrates', async () => {
   const postgres = await startPostgres()
   await postgres.query(OLD_TABLES)
   await postgres.query(`CREATE ROLE piko LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC;
@@ -148,7 +148,7 @@ test('a user who may not migrate goes on with a warning, also after the owner ha
   await expect((await load(url, 'b')).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
 })
 
-test('the migration repairs what restores did to the tables of 0.3.0, for good', async () => {
+test('the migration removes duplicate rows that restores left in 0.3.0 tables, and prevents new ones', async () => {
   const postgres = await startPostgres()
   // Twice, and before the keys: every row and the head are there twice.
   const rows = OLD_TABLES.match(/^INSERT.*$/gm).join('\n')
@@ -175,7 +175,7 @@ const USAGE = (id: string, weight: number) =>
   `INSERT INTO piko_usage VALUES ('${id}', 'n', 1, NULL, ${weight}, '{}') ON CONFLICT DO NOTHING;`
 
 test.each(['0.3.0', 'this release'])(
-  'dumps of %s are restored beside a running node, and nothing is lost',
+  'restoring a dump from %s while a node is running loses no record',
   async (release) => {
     const postgres = await startPostgres()
     const before = await load(postgres.url)
@@ -268,7 +268,7 @@ test('a node never deadlocks with a restore that drops the tables in one transac
   }
 })
 
-test("a dump moves to another database, but not into another cluster's tables", async () => {
+test("a dump can be restored into a new database, but by default not into another cluster's tables", async () => {
   const postgres = await startPostgres()
   await (await load(postgres.url)).put(BLOCK, 'orders', {})
   const dump = join(stateFolder(), 'dump.sql')
@@ -287,7 +287,7 @@ test("a dump moves to another database, but not into another cluster's tables", 
   await expect((await load(other)).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
 })
 
-test('an idle node reports each way in which its database fails, until that is over', async () => {
+test('an idle node reports each kind of database failure with a remedy, until the database recovers', async () => {
   const postgres = await startPostgres()
   await postgres.query('CREATE ROLE piko LOGIN; GRANT CREATE ON SCHEMA public TO piko')
   const node = await load(postgres.url.replace('postgres@', 'piko@'))
@@ -336,7 +336,7 @@ test('an idle node reports each way in which its database fails, until that is o
 })
 
 test.skipIf(whyNoPreviousRelease())(
-  '0.3.0 runs on migrated tables, beside this build',
+  '0.3.0 nodes work on migrated tables alongside this build',
   async () => {
     const { commit } = releases().find(({ version }) => version === '0.3.0')
     const [postgres, old] = await Promise.all([startPostgres(), Build.of(commit)])

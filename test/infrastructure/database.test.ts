@@ -40,7 +40,7 @@ async function api({ addresses }: Pick<ClusterMember, 'addresses'>, path: string
 
 const ONE_REVOCATION = { revocations: { length: 1 } }
 
-test('without its database a node refuses writes, and starts from a peer or waits', async () => {
+test('while the database is down, writes get 503, and a new node loads records from a peer or waits', async () => {
   const postgres = await startPostgres()
   const file = join(stateFolder(), 'url')
   writeFileSync(file, `${postgres.url.replace('@', ':p%40ssword@')}\n`)
@@ -72,7 +72,7 @@ test('without its database a node refuses writes, and starts from a peer or wait
   )
 })
 
-test('usage of a disk is imported, outlives all nodes, and is counted once', async () => {
+test('usage data is imported from disk into the database, survives node replacement, and is counted once', async () => {
   const { url } = await startPostgres()
   const service = await HttpService.start((_, response) => void response.end('ok'))
   onTestFinished(async () => service.close())
@@ -103,7 +103,7 @@ async function outcomeOf(url: string): Promise<string> {
     )
 }
 
-test('sslmode means what it means to psql', async () => {
+test('sslmode and the other TLS parameters behave as they do in psql', async () => {
   const [authority, stranger] = [new TestAuthority(), new TestAuthority('Another CA')]
   const [plain, right, misnamed] = await Promise.all([
     startPostgres(),
@@ -147,7 +147,7 @@ test('sslmode means what it means to psql', async () => {
   expect(await outcomeOf(misnamed.url)).toMatch(/does not match/)
 })
 
-test('channel_binding and require_auth admit only the logins that they name', async () => {
+test('channel_binding and require_auth restrict the accepted authentication methods', async () => {
   const authority = new TestAuthority()
   const postgres = await startPostgres(authority.issue())
   const roles = `CREATE ROLE scram LOGIN SUPERUSER PASSWORD 'p@ss/w';
@@ -212,7 +212,7 @@ test('channel_binding and require_auth admit only the logins that they name', as
   expect(await outcomeOf(`${proxied}&channel_binding=require`)).toMatch(/channel binding check/)
 })
 
-test('options chooses the schema, and target_session_attrs a writable server', async () => {
+test('the options parameter selects the schema, and target_session_attrs can require a writable server', async () => {
   const postgres = await startPostgres()
   const staging = `${postgres.url}?options=-c%20search_path%3Dstaging`
   expect(await outcomeOf(staging)).toMatch(/no schema has been selected/)
@@ -232,12 +232,12 @@ test('options chooses the schema, and target_session_attrs a writable server', a
   expect(await outcomeOf(`${postgres.url}?target_session_attrs=read-write`)).toMatch(/read-only/)
 })
 
-test.skipIf(whyNoPooler())('a pooler cannot drop the search_path unnoticed', async () => {
+test.skipIf(whyNoPooler())('a connection pooler that drops search_path is detected', async () => {
   const url = await startPooler(await startPostgres())
   expect(await outcomeOf(`${url}?options=-csearch_path=staging`)).toMatch(/drops the search_path/)
 })
 
-test('ten nodes make the tables at once, and then nobody needs to create any', async () => {
+test('ten nodes can create the tables concurrently, and later nodes need no CREATE privilege', async () => {
   const postgres = await startPostgres()
   const outcomes = await Promise.all(
     Array.from({ length: 10 }, async () => outcomeOf(postgres.url)),
@@ -252,7 +252,7 @@ test('ten nodes make the tables at once, and then nobody needs to create any', a
   expect(await api(node, '/tokens/revoke', { jti: 'a' })).toMatchObject({ durable: true })
 })
 
-test('after a failure only the statements that may wait try the database again', async () => {
+test('after a database failure, queryIfUp fails fast until a regular query succeeds', async () => {
   const postgres = await startPostgres()
   const database = new Database(new SecretText(postgres.url))
   onTestFinished(() => database.close())

@@ -145,8 +145,8 @@ const LIFE = {
   'a new container gets the old volume': {
     happen: async (field) => field.reboot({ host: '3f9a61c04be2', hasKey: false }),
   },
-  'it is re-imaged, and the key allows that': { terms: { reenroll: 'allow' }, happen: reimage },
-  'it is re-imaged, and the key asks for approval': {
+  'it is re-imaged, and the join key allows re-enrollment': { terms: { reenroll: 'allow' }, happen: reimage },
+  'it is re-imaged, and the join key requires approval': {
     terms: { reenroll: 'approve' },
     happen: reimage,
     waitsAs: 'reimaged',
@@ -172,7 +172,7 @@ const LIFE = {
     },
     waitsAs: 'forgotten',
   },
-  'its tenant is deleted and made again': {
+  'its tenant is deleted and recreated': {
     terms: { tenant: TENANT.id },
     async happen({ api, device }) {
       await api.get('deleteTenant', { params: { id: TENANT.id } })
@@ -183,10 +183,10 @@ const LIFE = {
   },
 }
 
-describe.each(['gossip', 'PostgreSQL'])('with %s, a device comes back when', (store) => {
+describe.each(['gossip', 'PostgreSQL'])('enrolled device lifecycle with records in %s', (store) => {
   skipTestsIf(store === 'PostgreSQL' ? whyNoPostgres() : undefined)
 
-  test.each(Object.entries(LIFE))('%s', async (_, row) => {
+  test.each(Object.entries(LIFE))('the device comes back online after %s', async (_, row) => {
     const field = new Field(store)
     await field.start(row.terms ?? {})
     const earlier = await row.before?.(field)

@@ -37,7 +37,7 @@ async function startSshd() {
   return { key, port: server.address().port }
 }
 
-test('ssh lives through three renewals, and its agent returns unless it was removed', async () => {
+test('an SSH session survives three token renewals, and its agent can reconnect until it is removed', async () => {
   // On a machine that misses a renewal, ssh waits for the next tunnel, or stays on the old one.
   const patient = ['--proxy.hold=30s', '--grace-period=1m']
   const short = ['--upstream.enrollment.token-lifetime=3s', ...patient]

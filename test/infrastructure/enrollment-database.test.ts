@@ -18,7 +18,7 @@ skipTestsIf(whyNoPostgres())
 
 const USED_UP = '403: the join key is used up'
 
-test('two nodes that both decide, as in a partition, give each use and name once', async () => {
+test("two nodes that share only the database never exceed a join key's uses or enroll a name twice", async () => {
   const flags = [`--state-url=${(await startPostgres()).url}`, '--state-dir=']
   const nodes = [await startEnrollingNode('n1', flags), await startEnrollingNode('n2', flags)]
   const [single, joinKey] = [await makeJoinKey(nodes[0]), await makeJoinKey(nodes[1], { uses: 21 })]
@@ -28,7 +28,7 @@ test('two nodes that both decide, as in a partition, give each use and name once
   expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
 })
 
-test('without the database enrolled agents get tokens, and new ones wait for it', async () => {
+test('while the database is down, enrolled agents still get tokens and new enrollments get a retryable 503', async () => {
   const postgres = await startPostgres()
   const [n1, n2] = await startEnrollingCluster(2, [`--state-url=${postgres.url}`, '--state-dir='])
   const [joinKey, stateDir] = [await makeJoinKey(n1, { uses: 2 }), stateFolder()]

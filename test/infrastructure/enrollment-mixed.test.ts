@@ -22,7 +22,7 @@ skipTestsIf(whyNoPreviousRelease())
 
 const PUMP = { params: { name: 'pump-1' } }
 
-test('a node of 0.3.0 holds changes up, and its removal outlasts later ones', async () => {
+test('a 0.3.0 node in the cluster blocks agent changes, and a removal made on it wins over later changes', async () => {
   const build = await Build.of(releases().find(({ version }) => version === '0.3.0').commit)
   onTestFinished(() => build.remove())
   const node = await startEnrollingNode()

@@ -29,7 +29,7 @@ async function startOn(network, host) {
   return { api, agent }
 }
 
-test('the oldest node is cut off: it enrolls nobody, and its removal lasts', async () => {
+test('a coordinator without quorum enrolls no agent, and a removal made on it survives the partition', async () => {
   const network = new TwoSwitchNetwork(1, 2, 'piko-nodes')
   onTestFinished(() => network.remove())
   const alone = await startOn(network, network.hosts[0])

@@ -113,7 +113,7 @@ async function follow({ name, node, code, fail, mend }, prometheus) {
 }
 
 // All at once, because an alert takes 15 s.
-test('a failing store shows in doctor, dashboard and one alert, and clears by itself', async () => {
+test('a failing store is reported by doctor, the dashboard and one alert, and the reports clear on recovery', async () => {
   const starts = [fullDisk, readOnlyDisk, readOnlyDatabase, stoppedDatabase, wrongDump]
   const stores = await Promise.all(starts.map(async (start) => start()))
   const jobs = Object.fromEntries(stores.map(({ name, node }) => [name, [node.admin]]))

@@ -74,7 +74,7 @@ async function startSite() {
   return { agent, run, get, hang, hangingCount, noisy, own }
 }
 
-test('names that hang delay no other name, and end when their client leaves', async () => {
+test('hanging DNS lookups do not delay other lookups, and are cancelled when their client disconnects', async () => {
   const { run, get, hang, hangingCount, noisy, own } = await startSite()
   hang('hang[1-100].corp.test')
   hang('hang-{a,b}.test')
@@ -92,7 +92,7 @@ test('names that hang delay no other name, and end when their client leaves', as
   expect(await get('chosen.corp.test')).toBe(WEB)
 }, 120_000)
 
-test('an agent that is killed leaves no look-up behind', async () => {
+test('a killed agent leaves no DNS lookup running', async () => {
   const { agent, hang, hangingCount } = await startSite()
   hang('hang[1-3].corp.test')
   await eventually(async () => expect(await hangingCount()).toBe(3))

@@ -26,7 +26,7 @@ async function startVirtualHosts(authority, names) {
   return startNginx('ssl', [first], ...others.map((lines) => [lines]))
 }
 
-test('curl reaches HTTPS virtual hosts of nginx; a wrong certificate is named', async () => {
+test('curl reaches nginx HTTPS virtual hosts as network services, and a certificate name mismatch is reported', async () => {
   const authority = new TestAuthority()
   const nginx = await startVirtualHosts(authority, ['wiki.corp.test', 'api.corp.test'])
   const node = await startServer()
@@ -59,7 +59,8 @@ test('curl reaches HTTPS virtual hosts of nginx; a wrong certificate is named', 
 })
 
 test.skipIf(whyNoPreviousRelease() !== undefined)(
-  'after a return to 0.3.0, a request for an https service does not travel without TLS',
+  'after a downgrade to 0.3.0, an HTTPS service goes offline instead of being reached in ' +
+    'plaintext',
   async () => {
     const old = await Build.of(releases().find(({ version }) => version === '0.3.0').commit)
     onTestFinished(() => old.remove())

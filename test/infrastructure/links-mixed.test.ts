@@ -23,7 +23,7 @@ async function handshake({ port }, path, headers) {
   }).finally(() => socket.terminate())
 }
 
-test.each(releases())('$version refuses a link as a token on every port', async ({ commit }) => {
+test.each(releases())("$version rejects a share link's token as a bearer token on every port", async ({ commit }) => {
   const build = await Build.of(commit)
   onTestFinished(() => build.remove())
   const key = makeSigningKey('HS256')

@@ -137,7 +137,7 @@ async function useNode({ proxy }: NodeProcess): Promise<void> {
 }
 
 test(
-  'every query of dashboards and alerts returns data, those of the Go Piko too',
+  "every dashboard and alert query returns data, including the queries of Go Piko's dashboards",
   { timeout: 180_000 },
   async () => {
     let events = 0

@@ -99,7 +99,7 @@ async function forPairs(
 const activeOf = (nodes: readonly HostedNode[]) =>
   Object.fromEntries(nodes.map(({ id }) => [id, 'active']))
 
-test('hosts find each other by one name, and a killed node is back when it restarts', async () => {
+test('nodes discover each other through one DNS name, and a killed node rejoins after a restart', async () => {
   const { nodes, join } = await startNodes(2, 1, NAME)
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
 
@@ -115,7 +115,7 @@ test('hosts find each other by one name, and a killed node is back when it resta
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
 })
 
-test('a cluster in two parts is one again when they are joined', async () => {
+test('a partitioned cluster merges again when the partition heals', async () => {
   const { network, nodes } = await startNodes(2, 3)
   const left = nodes.slice(0, 2)
   const right = nodes.slice(2)

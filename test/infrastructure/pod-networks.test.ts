@@ -46,13 +46,13 @@ test.each([
   ['10/8', ['10.9.0.#/24'], '10.9.0.1', {}],
   ['100.64/10', ['100.64.0.#/24'], '100.64.0.1', {}],
   ['IPv6 only', ['fd00:9::#/64'], '[fd00:9::1]', {}],
-  ['10/8, told their addresses', ['10.9.0.#/24'], '10.9.0.1', { flags: podFlags }],
-  ['100.64/10, told their addresses', ['100.64.0.#/24'], '100.64.0.1', { flags: podFlags }],
-  ['IPv6 only, told their addresses', ['fd00:9::#/64'], '[fd00:9::1]', { flags: podFlags }],
+  ['10/8, advertising POD_IP', ['10.9.0.#/24'], '10.9.0.1', { flags: podFlags }],
+  ['100.64/10, advertising POD_IP', ['100.64.0.#/24'], '100.64.0.1', { flags: podFlags }],
+  ['IPv6 only, advertising POD_IP', ['fd00:9::#/64'], '[fd00:9::1]', { flags: podFlags }],
   ['IPv6 beside link-local IPv4', ['169.254.172.9/32', 'fd00:9::#/64'], '[fd00:9::1]', {}],
   ['100.64/10 beside a bridge', ['172.17.0.1/16', '100.64.0.#/24'], '100.64.0.1', {}],
   [
-    'two families, one advertised by each',
+    'dual-stack, advertising different families',
     ['10.9.0.#/24', 'fd00:9::#/64'],
     '[fd00:9::1]',
     { flags: (address) => podFlags(address.endsWith('1') ? address : '10.9.0.2') },
@@ -69,7 +69,7 @@ test.each([
     '10.9.0.1',
     { flags: () => ['--workers=2'], under: READ_ONLY },
   ],
-])('nodes relay on %s', { timeout: 120_000 }, async (_name, addresses, advertised, how) => {
+])('nodes relay requests on this pod network: %s', { timeout: 120_000 }, async (_name, addresses, advertised, how) => {
   const { flags = () => [], under = [] } = how
   const network = new HostPair(addresses, 'piko-nodes')
   onTestFinished(() => network.remove())

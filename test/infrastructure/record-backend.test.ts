@@ -68,7 +68,7 @@ describe.each([
   ['embedded', onDisks, undefined],
   ['PostgreSQL', inPostgres, whyNoPostgres()],
   ['serializable PostgreSQL behind PgBouncer', behindPooler, whyNoPostgres() ?? whyNoPooler()],
-] as const)('%s', (_, storage, obstacle) => {
+] as const)('record store backend: %s', (_, storage, obstacle) => {
   skipTestsIf(obstacle)
 
   /** They start together. The clock of the second is behind, that of the third ahead. */
@@ -86,7 +86,7 @@ describe.each([
     return { cluster, nodes, restart: async (id: string) => start(id, 0, new FakeCluster()) }
   }
 
-  test('writes are in force everywhere at their response, and outlive all nodes', async () => {
+  test('a write is visible on every node once it is acknowledged, and survives a full cluster restart', async () => {
     const { cluster, nodes, restart } = await startThree()
     const [a, b, c] = nodes
     const odd = `\0 '; DROP TABLE piko_records; -- \ud800 ${'€'.repeat(470)}`
@@ -107,7 +107,7 @@ describe.each([
     expect([contents(alone), keysOf(alone, BLOCK)]).toEqual([expected, ['orders']])
   })
 
-  test('a budget refuses a write, and a backup that does not fit changes nothing', async () => {
+  test('a write beyond the record limit is rejected, and restoring an oversized backup changes nothing', async () => {
     const [a, b] = (await startThree()).nodes
     const backup = ['w', 'x', 'y', 'z'].map((key) => {
       return { kind: 'counter', key, counter: 1, nodeId: 'old', value: { n: 1 } }
@@ -120,7 +120,7 @@ describe.each([
     await expect(b.put(COUNTER, 'w', { n: 1 })).rejects.toMatchObject({ code: 'too-many' })
   })
 
-  test('of 30 increments by compare-and-set on three nodes at once, none is lost', async () => {
+  test('30 concurrent compare-and-set increments on three nodes lose no update', async () => {
     const { nodes } = await startThree()
     const increment = async (node: RecordStore): Promise<void> => {
       const written = await node.compareAndSet(COUNTER, 'n', (held) => {
@@ -134,7 +134,7 @@ describe.each([
     expect(nodes.map((node) => node.get(COUNTER, 'n')?.value.n)).toEqual([30, 30, 30])
   })
 
-  test('a lease has one holder until it is given back or over, despite the clocks', async () => {
+  test('a lease has a single holder until it is released or expires, despite clock skew', async () => {
     const { nodes } = await startThree()
     const [a, b, c] = nodes
     const got = await Promise.all(nodes.map(async (node, i) => node.lease('job', `${i}`, 120_000)))
@@ -148,7 +148,7 @@ describe.each([
   })
 })
 
-test('embedded: a node that cannot reach the coordinator gets no lease', async () => {
+test('embedded: a node that cannot reach the coordinator cannot acquire a lease', async () => {
   const cluster = new FakeCluster()
   await cluster.start('a')
   const b = await cluster.start('b')
@@ -156,14 +156,14 @@ test('embedded: a node that cannot reach the coordinator gets no lease', async (
   await expect(b.lease('job', 'b', 1_000)).rejects.toMatchObject({ code: 'not-confirmed' })
 })
 
-describe('PostgreSQL alone', () => {
+describe('PostgreSQL without reachable peers', () => {
   skipTestsIf(whyNoPostgres())
 
   /** A node that has no other one in reach. */
   const startAlone = async (url: string, options = {}) =>
     new FakeCluster().start('n', { database: databaseAt(url), timers: timersAt(), ...options })
 
-  test('nodes follow each other through the database, over several pages', async () => {
+  test("a node picks up another node's writes from the database, across several result pages", async () => {
     const { url } = await startPostgres()
     const [writer, follower] = await Promise.all([startAlone(url), startAlone(url)])
     const many = Array.from({ length: 1_234 }, (_, i) => {
@@ -176,7 +176,7 @@ describe('PostgreSQL alone', () => {
     expect((await startAlone(url)).list(BLOCK)).toHaveLength(1_233)
   })
 
-  test('the first start imports a disk, and writes of embedded nodes follow', async () => {
+  test('the first start imports the records on disk, and later writes by embedded-store nodes reach the database', async () => {
     const { url } = await startPostgres()
     const [cluster, folder] = [new FakeCluster(), stateFolder()]
     const before = await new FakeCluster().start('a', { folder })
@@ -190,7 +190,7 @@ describe('PostgreSQL alone', () => {
     await eventually(() => expect(keysOf(reader)).toEqual(['meanwhile', 'on-disk']))
   })
 
-  test('a node that ran for months without its database drops what was purged', async () => {
+  test('a node that has not read the database for months drops the records that were purged from it', async () => {
     const postgres = await startPostgres()
     let passedMs = 0
     const node = await startAlone(postgres.url, {
@@ -207,7 +207,7 @@ describe('PostgreSQL alone', () => {
     await eventually(() => expect(keysOf(node)).toEqual(['stays']))
   })
 
-  test('a disk that was away for months revives nothing, but fills a new database', async () => {
+  test('a months-old state directory does not resurrect deleted records, but does seed a new database', async () => {
     const [postgres, folder] = [await startPostgres(), stateFolder()]
     const longAgo = { timers: timersAt(-2 * LONG_MS) }
     const away = await startAlone(postgres.url, { folder, ...longAgo })
@@ -237,7 +237,7 @@ describe('PostgreSQL alone', () => {
   test.each([
     ['has lost its last commits', 'DELETE FROM piko_records; UPDATE piko_head SET revision = 0'],
     ['has lost its tables', 'DROP TABLE piko_format, piko_head, piko_records, piko_usage'],
-  ])('a database that %s gets the records back from a node', async (_, loss) => {
+  ])('a node writes its records back to a database that %s', async (_, loss) => {
     const postgres = await startPostgres()
     const node = await startAlone(postgres.url)
     await node.put(BLOCK, 'orders', {})
@@ -251,7 +251,7 @@ describe('PostgreSQL alone', () => {
   test.each([
     ['a damaged row', `UPDATE piko_records SET record = '{"secret'`, /revision 2 is damaged/],
     ['a newer format', 'UPDATE piko_format SET format = 99', /have format 99, and this release/],
-  ])('a node does not begin with %s, and says so', async (_, damage, reason) => {
+  ])('a node treats a database with %s as down, and reports the reason', async (_, damage, reason) => {
     const postgres = await startPostgres()
     const first = await startAlone(postgres.url)
     await first.put(BLOCK, 'orders', {})

@@ -84,10 +84,10 @@ const STRANGERS = {
   },
 }
 
-describe.each(['nginx', 'haproxy'] as const)('%s', (program) => {
+describe.each(['nginx', 'haproxy'] as const)('shared HTTP/2 connection to %s', (program) => {
   skipTestsIf(whyNot(program))
 
-  test.each(Object.keys(STRANGERS))('a request of another client outlasts %s', async (name) => {
+  test.each(Object.keys(STRANGERS))('an in-flight request survives another client sending %s', async (name) => {
     const { proxy, held, session } = await start(SERVERS[program])
     // A POST, because the agent would send a GET again.
     const other = send(proxy, { method: 'POST', path: '/held', headers: { te: 'trailers' } })
@@ -98,10 +98,10 @@ describe.each(['nginx', 'haproxy'] as const)('%s', (program) => {
   })
 })
 
-describe('nginx that replaces its connections', () => {
+describe('nginx with a low keepalive_requests limit', () => {
   skipTestsIf(whyNot('nginx'))
 
-  test('refuses no upload that is too long to be sent again', async () => {
+  test('uploads that are too large to retry do not fail when nginx recycles its connections', async () => {
     const { session } = await start(async (port) => SERVERS.nginx(port, 'keepalive_requests 3;'))
     const upload = async () => post(session, { 'content-length': '200000' }, { bytes: 200_000 })
     for (let round = 0; round < 5; round++) {

@@ -22,7 +22,7 @@ function startAgent(network: TwoSwitchNetwork, host: Host, node: Host): RunningP
   return new RunningProgram(args, {}, network.runOn(host))
 }
 
-test('a silent upstream leaves the rotation, and is back when the link is', async () => {
+test('both ends detect a silently dropped network link, and the agent reconnects when the link returns', async () => {
   const network = new TwoSwitchNetwork(1, 1, 'piko-nodes')
   onTestFinished(() => network.remove())
   const [nodeHost, agentHost] = network.hosts as [Host, Host]

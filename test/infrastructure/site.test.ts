@@ -113,7 +113,7 @@ async function startSite() {
   return { gateway, hosts, database, run, curl, psql, forward, statusOf, addService }
 }
 
-test('psql and curl reach two hosts through one agent, and nothing outside its list', async () => {
+test('psql and curl reach two hosts through one network agent, and nothing outside its allowlist', async () => {
   const site = await startSite()
   const { gateway, hosts, database, run, curl, psql, forward, statusOf, addService } = site
   expect(await curl('http://10.0.0.8')).toBe('')

@@ -20,7 +20,7 @@ function asking(url: string): string {
   })`
 }
 
-test('nodes and services are reached though one address is dead and the other slow', async () => {
+test('nodes and services are reachable when their hostname has one dead and one slow address', async () => {
   const network = new TwoSwitchNetwork(1, 1, NAME)
   onTestFinished(() => network.remove())
   const [host] = network.hosts as [Host]

@@ -16,7 +16,7 @@ const clockAt = (timeMs: number) => `
   ALTER DATABASE postgres SET search_path = public, pg_catalog`
 
 test.each(StoredState.all())(
-  'the tables of $version open whole, and stay whole',
+  'tables written by $version load completely, and a write leaves the other rows intact',
   async (stored) => {
     const { savedAtMs, records } = stored.expected
     const postgres = await startPostgres()

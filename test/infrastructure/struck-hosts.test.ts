@@ -95,7 +95,7 @@ async function startSite(tunnelsMax) {
   }
 }
 
-test('a struck host is cut off whatever the cluster does; psql to another lives', async () => {
+test('a host removed from the allowlist is disconnected even if the cluster is unresponsive, while other sessions stay open', async () => {
   // With its one tunnel open, the node refuses every further one.
   const { node, agent, kept, struck, change, session, reachesStruck, toStruck, ...urls } =
     await startSite(1)
@@ -143,7 +143,7 @@ test('a struck host is cut off whatever the cluster does; psql to another lives'
   expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])
 }, 300_000)
 
-test('psql reaches a host through the one replica that has a route to it', async () => {
+test('psql reaches a host through the only agent replica that has a route to it', async () => {
   const { node, kept, keptUrl, startInCloud, session, change } = await startSite(3)
   // As a standby, the gateway gets only what the replica in the cloud has declined.
   const replaced = node.nextLine(/upstream disconnected/)

@@ -33,14 +33,14 @@ async function redisEdge(placement: Placement): Promise<RunningServer> {
 describe('redis', () => {
   skipTestsIf(whyNoRedis())
 
-  test.each(PLACEMENTS)('redis-cli through a forward, on %s', async (placement) => {
+  test.each(PLACEMENTS)('redis-cli works through piko forward on %s', async (placement) => {
     const edge = await redisEdge(placement)
     const { address } = await startForward(edge.addresses.proxy)
     const { stdout } = await run('redis-cli', ['-p', String(address.port), 'PING'])
     expect(stdout).toBe('PONG\n')
   })
 
-  test.each(PLACEMENTS)('the redis package over dial, on %s', async (placement) => {
+  test.each(PLACEMENTS)('the redis package works over dial() on %s', async (placement) => {
     const edge = await redisEdge(placement)
     // It connects by itself: to a port in this process behind which every connection is dialled.
     const server = createServer((socket) => {
@@ -63,7 +63,7 @@ describe('redis', () => {
 describe('PostgreSQL', () => {
   skipTestsIf(whyNoPostgres())
 
-  test.each(PLACEMENTS)('the pg package over dial, on %s', async (placement) => {
+  test.each(PLACEMENTS)('the pg package works over dial() on %s', async (placement) => {
     const { edge } = await startTcpEdge(placement, await startPostgres())
     const connection = await dialEdge(edge)
     const client = new pg.Client({
@@ -83,7 +83,7 @@ describe('PostgreSQL', () => {
   })
 })
 
-test.each(PLACEMENTS)('a dialled connection ends each way by itself, on %s', async (placement) => {
+test.each(PLACEMENTS)('a dialled connection supports half-close on %s', async (placement) => {
   const { edge, service } = await tcpPiko(placement)
   const connection = await dialEdge(edge, true)
   const peer = await service.connection()
@@ -97,7 +97,7 @@ test.each(PLACEMENTS)('a dialled connection ends each way by itself, on %s', asy
 })
 
 test.each(PLACEMENTS)(
-  'a reset is an error, and destroying is a reset, on %s',
+  'a service reset raises an error, and destroy() resets the service connection, on %s',
   async (placement) => {
     const { edge, service } = await tcpPiko(placement)
     const first = await dialEdge(edge)
@@ -112,14 +112,14 @@ test.each(PLACEMENTS)(
   },
 )
 
-test('a dial to an endpoint without upstreams fails with the error of Piko', async () => {
+test('dialling an endpoint without upstreams fails with a retryable no-upstream PikoError', async () => {
   const edge = await startServer()
   const error = await dialEdge(edge).catch((thrown: unknown) => thrown)
   expect(error).toBeInstanceOf(PikoError)
   expect(error).toMatchObject({ code: 'no-upstream', status: 502, retryable: true })
 })
 
-test('what the program writes stays as it was', async () => {
+test("writing to a dialled connection does not modify the caller's buffer", async () => {
   const { edge, service } = await tcpPiko('one node')
   const connection = await dialEdge(edge)
   const peer = await service.connection()

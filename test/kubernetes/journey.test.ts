@@ -174,7 +174,7 @@ async function expectOwnLabels(shell: OperatorShell): Promise<void> {
   expect(names.filter((name) => name.startsWith('exported_'))).toEqual([])
 }
 
-test('a cluster from the guide serves through rolls and deletions', JOURNEY, async () => {
+test('a cluster installed by following the guide keeps serving through rollouts and pod deletions', JOURNEY, async () => {
   const shell = await newShell()
   const ports = { httpPort: 80, tlsPort: 443 }
   const pebble = await Pebble.start({ address: NODE, dnsServer: `${DNS}:53`, ...ports })
@@ -219,7 +219,7 @@ test('a cluster from the guide serves through rolls and deletions', JOURNEY, asy
   expect(await shell.run('piko status agents --search duplicated')).not.toContain('acme')
 })
 
-test('releases of the previous charts upgrade in place, and to a lone node', JOURNEY, async () => {
+test('releases of the previous charts upgrade in place, and can then scale down to a single node', JOURNEY, async () => {
   const shell = await newShell()
   shell.useCharts(join(CLUSTER, 'previous'))
   shell.values['shop.yaml'] = [AGENT_CPU]

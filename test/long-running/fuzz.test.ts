@@ -10,7 +10,7 @@ import { repetitions } from '../support/repetitions.ts'
  */
 const INPUTS = repetitions(60)
 
-test.each(TARGETS)('fuzz target $name: holds for random inputs', async (target) => {
+test.each(TARGETS)('fuzz target $name: its invariants hold for random inputs', async (target) => {
   const failure = await runBatch(target, { seed: SEED, count: INPUTS })
   await target.dispose?.()
   expect(failure?.report).toBeUndefined()

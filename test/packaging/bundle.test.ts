@@ -23,7 +23,7 @@ function bundleAlone(): string {
   return bundle
 }
 
-test('the same sources give the same bytes', () => {
+test('the bundle build is reproducible', () => {
   const [first, second] = [makeFolder(), makeFolder()].map((folder) => {
     execFileSync('npm', ['run', '--silent', 'bundle', folder])
     return hash('sha256', readFileSync(join(folder, 'piko.cjs')))
@@ -31,7 +31,7 @@ test('the same sources give the same bytes', () => {
   expect(first).toEqual(second)
 })
 
-test.each(['build/piko', 'build/pico'])('%s is the program', async (path) => {
+test.each(['build/piko', 'build/pico'])('%s runs and prints its version', async (path) => {
   expect(existsSync(path)).toBe(true)
   const { code, stdout } = await new RunningProgram([path, '--version']).ended
   expect(code).toBe(0)
@@ -39,7 +39,7 @@ test.each(['build/piko', 'build/pico'])('%s is the program', async (path) => {
   expect(stdout).toMatch(new RegExp(`^piko ${version}( \\([0-9a-f]{12}(-changed)?\\))?\n$`))
 })
 
-test('it starts without reading any other file', async () => {
+test('the bundle starts without reading any other file', async () => {
   const bundle = bundleAlone()
   // The flag lost its prefix in Node 22.13.
   const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
@@ -52,7 +52,7 @@ test('it starts without reading any other file', async () => {
   expect(stdout).toMatch(/^piko \d/)
 })
 
-test('a whole node runs from it alone', async () => {
+test('the bundle file alone is enough to run a node', async () => {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip'].flatMap((port) => [
     `--${port}.bind-addr`,
     '127.0.0.1:0',

@@ -28,7 +28,7 @@ async function piko(...args: readonly string[]): Promise<string> {
   return stdout
 }
 
-test('status commands see the cluster from any node', async () => {
+test('status commands show the whole test cluster from any node', async () => {
   const cluster = startTestCluster('--nodes', '2')
   const [, url = ''] = await cluster.line(/^ {2}admin +(http:.*)$/)
   const answers = await Promise.all(
@@ -48,7 +48,7 @@ test('status commands see the cluster from any node', async () => {
   expect(local).toMatch(/^id: n[12]\nstatus: active\nproxy_addr: 127\.0\.0\.1:\d+\n/)
 })
 
-test('the cluster goes on without a node that was killed, and ends when none is left', async () => {
+test('the test cluster keeps running when a node is killed, and exits when no node is left', async () => {
   const cluster = startTestCluster('--nodes', '2')
   await cluster.line(/Ctrl-C stops the cluster/)
   const pids: number[] = []
@@ -62,7 +62,7 @@ test('the cluster goes on without a node that was killed, and ends when none is 
   expect([code, stderr]).toEqual([1, 'piko: no node is left\n'])
 })
 
-test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s ends all nodes', async (signal) => {
+test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops all nodes of the test cluster', async (signal) => {
   const cluster = startTestCluster('--nodes', '2')
   const [, pid] = await cluster.line(/^n2 \| pid (\d+)/)
   const { code, stderr } = await cluster.stop(signal)
@@ -70,7 +70,7 @@ test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s ends all nodes', async (
   expect(isAlive(Number(pid))).toBe(false)
 })
 
-test('a port that is taken is named before any node is started', async () => {
+test('a port that is already in use is reported before any node starts', async () => {
   const taken = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void taken.close())
   await once(taken, 'listening')
@@ -85,7 +85,7 @@ test('a port that is taken is named before any node is started', async () => {
   )
 })
 
-test('SIGHUP reads the file again: nodes are started and the oldest ended', async () => {
+test('SIGHUP reloads the config file, and adds nodes or stops the oldest to match the node count', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-test-cluster-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'cluster.yaml')

@@ -26,21 +26,21 @@ async function checkInto(redirection: string) {
 /** The shell reads a byte at a time, so the pipe is full when the command is done. */
 const SLOW_READER = `| while IFS= read -r line; do printf '%s\\n' "$line"; done`
 
-test('long output reaches a slow reader whole', async () => {
+test('long output is not truncated when piped to a slow reader', async () => {
   const { stdout, stderr } = await checkInto(SLOW_READER)
   expect(stdout.length).toBeGreaterThan(2 * 65_536)
   expect(stdout).toMatch(/\ngrace_period: 1m\n$/)
   expect(stderr).toBe('exit 0\n')
 })
 
-test('a reader that closes early is no error', async () => {
+test('a pipe that the reader closes early is not an error', async () => {
   expect(await checkInto('| head -n 1')).toEqual({
     stdout: '# piko agent start\n',
     stderr: 'exit 0\n',
   })
 })
 
-test.runIf(existsSync('/dev/full'))('output that a full disk loses is an error', async () => {
+test.runIf(existsSync('/dev/full'))('failing to write output to a full disk is an error', async () => {
   const { stderr } = await checkInto('> /dev/full')
   expect(stderr).toMatch(/^piko: the output could not be written: .*ENOSPC.*\nexit 1\n$/)
 })

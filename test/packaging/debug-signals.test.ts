@@ -66,7 +66,7 @@ const PROGRAMS: Readonly<Record<string, () => Started | Promise<Started>>> = {
     untilConnected('request', (url) => ['status', 'cluster', 'nodes', '--server.url', url]),
 }
 
-test.each(Object.keys(PROGRAMS))('%s ignores SIGUSR1 and SIGUSR2', async (name) => {
+test.each(Object.keys(PROGRAMS))('piko %s ignores SIGUSR1 and SIGUSR2', async (name) => {
   const started = PROGRAMS[name] as (typeof PROGRAMS)[string]
   const { program, running } = await started()
   await running
@@ -87,25 +87,25 @@ function signalledEarly(signal: string, args: readonly string[], env = {}): Runn
 
 const SERVER = ['server', ...LOOPBACK, '--cluster.gossip.bind-addr=127.0.0.1:0']
 
-test('a SIGTERM while a node is loaded ends it before it serves', async () => {
+test('a SIGTERM during startup stops the node before it serves', async () => {
   const { code, stderr } = await signalledEarly('SIGTERM', SERVER).ended
   expect(code).toBe(0)
   expect(stderr).not.toContain('node started')
 })
 
-test('a SIGHUP while a node is loaded becomes a reload after the start', async () => {
+test('a SIGHUP during startup triggers a reload once the node has started', async () => {
   const program = signalledEarly('SIGHUP', SERVER)
   await program.line(/configuration reloaded/)
   expect(await program.stop('SIGTERM')).toMatchObject({ code: 0 })
 })
 
-test('a command that does not last still ends by the signal', async () => {
+test('a short-lived command is terminated by a SIGHUP that arrives during startup', async () => {
   const { url } = await silentServer()
   const program = signalledEarly('SIGHUP', ['server', 'doctor', '--server.url', url])
   expect(await program.ended).toMatchObject({ signal: 'SIGHUP' })
 })
 
-test.each(['SIGHUP', 'SIGTERM'])('a worker that is loaded ignores %s', async (signal) => {
+test.each(['SIGHUP', 'SIGTERM'])('a worker ignores %s during startup', async (signal) => {
   // Without the process that started it, a worker ends by itself.
   const worker = signalledEarly(signal, ['agent'], { PIKO_WORKER: 'agent' })
   expect(await worker.ended).toMatchObject({ code: 0 })

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { all, get, pidOf, pidsOf, startDemo } from '../support/demo.ts'
 import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
 
-test('the demo shows a request, takes more in both forms, and ends without a trace', async () => {
+test('the demo serves requests routed by header and by host, and leaves no process running on exit', async () => {
   const demo = startDemo()
   await demo.line(/Ctrl-C ends the demo/)
   const field = await demo.line(/^ {2}curl http:\/\/localhost:(\d+) -H '(x-piko-endpoint): (.*)'/)
@@ -24,7 +24,7 @@ test('the demo shows a request, takes more in both forms, and ends without a tra
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
-test('the nodes are shown, and can be asked for by the printed commands', async () => {
+test('the demo lists its nodes, and the status command that it prints works', async () => {
   const demo = startDemo()
   for (const id of ['n1', 'n2', 'n3'])
     await demo.line(new RegExp(`^${id} +active +127\\.0\\.0\\.1:`))
@@ -35,7 +35,7 @@ test('the nodes are shown, and can be asked for by the printed commands', async 
   expect([code, stdout]).toEqual([0, expect.stringMatching(/^(([\w-]+: \d|\{\})\n)+$/)])
 })
 
-test('a port that is taken is named, once, and nothing is left running', async () => {
+test('the demo reports a port that is already in use once, and leaves no process running', async () => {
   const taken = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void taken.close())
   await once(taken, 'listening')
@@ -52,7 +52,7 @@ test('a port that is taken is named, once, and nothing is left running', async (
 test.each([
   [['--proxy-port', 'http'], '--proxy-port: http is not a port'],
   [['--prox-port', '1'], "Unknown option '--prox-port'"],
-])('%s is refused with the usage', async (args, message) => {
+])('the demo rejects the arguments %s and prints its usage', async (args, message) => {
   const demo = new RunningProgram(['--import', 'tsx', 'examples/demo/main.ts', ...args])
   const { code, stderr } = await demo.ended
   expect(code).toBe(2)

@@ -51,7 +51,7 @@ test('every example has a test', () => {
   expect(names).toEqual(tested)
 })
 
-test('upstreams have endpoints of their own, so that several can run at once', () => {
+test('each upstream example uses a distinct endpoint, so that they can run at the same time', () => {
   expect([...ENDPOINTS.keys()]).toEqual(['http-server', 'express', 'hono', 'tcp-echo', 'forward'])
   const demo = /default: '(my-\S+)'/.exec(readFileSync('examples/demo/options.ts', 'utf8'))?.[1]
   expect(demo).toBeDefined()
@@ -59,20 +59,20 @@ test('upstreams have endpoints of their own, so that several can run at once', (
   expect(new Set([...ENDPOINTS.values(), demo, 'my-endpoint']).size).toBe(7)
 })
 
-test('http-server answers', async () => {
+test('the http-server example responds to a request', async () => {
   const node = await upstream('http-server')
   expect(await (await ask(node, 'http-server', '/some/path')).text()).toBe(
     'hello from /some/path\n',
   )
 })
 
-test.each(['express', 'hono'])('%s answers', async (name) => {
+test.each(['express', 'hono'])('the %s example responds to a request', async (name) => {
   const node = await upstream(name)
   expect(await (await ask(node, name, '/hello/you')).text()).toBe('hello you\n')
   expect((await ask(node, name, '/nowhere')).status).toBe(404)
 })
 
-test('tcp-echo says what it hears', async () => {
+test('the tcp-echo example echoes its input', async () => {
   const node = await upstream('tcp-echo')
   const { port } = node.addresses.proxy
   const endpoint = ENDPOINTS.get('tcp-echo') ?? ''
@@ -81,7 +81,7 @@ test('tcp-echo says what it hears', async () => {
   expect(await text(socket)).toBe('echo')
 })
 
-test('forward leads to a service', async () => {
+test('the forward example forwards requests to a local service', async () => {
   const service = await HttpService.start((_request, response) => void response.end('here'))
   onTestFinished(async () => service.close())
   const { node, url } = await startNode()
@@ -89,7 +89,7 @@ test('forward leads to a service', async () => {
   expect(await (await ask(node, 'forward', '/')).text()).toBe('here')
 })
 
-test('fetch asks an endpoint', async () => {
+test('the fetch example sends a request to an endpoint', async () => {
   const { url, dialUrl } = await startNode()
   const handler = (request: Request): Response => new Response(new URL(request.url).pathname)
   const listener = await serve(ENDPOINTS.get('hono') ?? '', handler, { url })
@@ -117,7 +117,7 @@ async function startRedis(): Promise<string> {
   return path
 }
 
-test('redis answers its client', async ({ skip }) => {
+test('the redis example gets a PONG from Redis through Piko', async ({ skip }) => {
   const obstacle = whyNoRedis()
   if (obstacle !== undefined) skip(obstacle)
   const path = await startRedis()

@@ -39,15 +39,15 @@ beforeAll(async () => {
   }
 })
 
-test.each(RELEASES)('this build has all that $version had', ({ facts }) => {
+test.each(RELEASES)('this build keeps the whole public interface of $version, except for accepted breaking changes', ({ facts }) => {
   expect(facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
 })
 
-test('each accepted break is a fact of a release that is gone', () => {
+test('each accepted breaking change names something that was released and no longer exists', () => {
   expect(accepted.filter((fact) => surface.has(fact) || !released.has(fact))).toEqual([])
 })
 
-test('each accepted break stands under a heading of Upgrading', () => {
+test('each accepted breaking change has a heading in docs/upgrading.md', () => {
   const headings = readFileSync('docs/upgrading.md', 'utf8').match(/^#+ .*$/gm)
   expect(headings).toEqual(expect.arrayContaining(breaks.map(([heading]) => heading)))
 })

@@ -24,7 +24,7 @@ const SHOW_LOADED = `
     return next(url, context)
   }`
 
-test('the SDK is one file beside that of its errors', async () => {
+test('importing the SDK loads only index.js and errors.js', async () => {
   const hooks = `data:text/javascript,${encodeURIComponent(SHOW_LOADED)}`
   const program = new RunningProgram([
     '--input-type=module',
@@ -42,7 +42,7 @@ test('the SDK is one file beside that of its errors', async () => {
   expect([stdout.split('\n').length - 1, files]).toEqual([2, ['index.js', 'errors.js']])
 })
 
-test('CommonJS programs require it', async () => {
+test('CommonJS programs can require the SDK and get all of its exports', async () => {
   const script = "console.log(Object.keys(require('piko')).sort().join())"
   const { code, stdout } = await new RunningProgram(['--eval', script]).ended
   expect([code, stdout.trim().split(',')]).toEqual([0, Object.keys(sdk).toSorted()])
@@ -60,7 +60,7 @@ const PROGRAM = `
   })`
 
 test.each(['esm', 'cjs'] as const)(
-  'a program with the SDK is bundled into one %s file that listens and dials',
+  'an SDK program bundled into a single %s file can listen and dial',
   async (format) => {
     const { node, url, dialUrl } = await startNode()
     const source = join(makeFolder('dist'), 'program.js')

@@ -33,7 +33,7 @@ afterAll(async () => {
 const floods = FLOODS.filter(({ name }) => !name.startsWith('http2-'))
 
 // How quick they are is for a quiet machine to say.
-test.each(floods)('while it withstands $name, quiet clients are answered', async (row) => {
+test.each(floods)('well-behaved clients are still served, with bounded memory growth, during $name', async (row) => {
   const report = await runCell(stage as Stage, row, FLOOD_MS)
   expect(report.requests).toBeGreaterThan(0)
   expect(report.failures).toEqual([])

@@ -7,7 +7,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoHaproxy())
 
-test('a rolling restart under load fails no request and repeats no order', async () => {
+test('a rolling restart under load fails no request and duplicates no POST', async () => {
   const report = await runCampaign({
     rate: 60,
     rounds: 1,

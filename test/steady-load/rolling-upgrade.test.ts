@@ -10,7 +10,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 skipTestsIf(whyNoHaproxy() ?? whyNoPreviousRelease())
 
 test.each(PREVIOUS_RELEASES)(
-  'a roll from $version and back fails no request and repeats no order',
+  'a rolling upgrade from $version and a rollback fail no request and duplicate no POST',
   async ({ commit }) => {
     const previous = await Build.of(commit)
     onTestFinished(() => previous.remove())

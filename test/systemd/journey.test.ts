@@ -109,8 +109,8 @@ async function untilHello(): Promise<void> {
 const mainPid = (unit: string) => `$(systemctl show --value -p MainPID ${unit})`
 const userOf = async (host: Host, unit: string) => host.must(`ps -o user:32= -p ${mainPid(unit)}`)
 
-describe('a node of piko init, and agents from one line', () => {
-  test('the node starts as the service that init names', async () => {
+describe('a node set up by piko init, with agents from the one-line installer', () => {
+  test('the install command that piko init prints starts the node as a systemd service', async () => {
     const authority = `--acme.directory ${pebble.directory} --acme.root-cas pebble.pem`
     const printed = await server.must(`${ofGuide('piko init')} ${authority}`)
     const install = ofGuide('sudo piko install server')
@@ -124,7 +124,7 @@ describe('a node of piko init, and agents from one line', () => {
     )
   })
 
-  test('the service can read no signing key, and nothing else of the home folder', async () => {
+  test('the service can read only its own config files, not the signing key or the rest of the home directory', async () => {
     const asService = `nsenter -m -t ${mainPid('piko-server')} -S $(id -u piko-server) \\
       -G $(id -g piko-server) find /root -maxdepth 2 -type f -readable -printf '%P\\n' | sort`
     expect((await server.must(asService)).split('\n')).toEqual([
@@ -140,7 +140,7 @@ describe('a node of piko init, and agents from one line', () => {
   test.each([
     ['pump-17', '#!/u'],
     ['pump-18', '\u007fELF'],
-  ])('the one line installs %s', async (name, beginning) => {
+  ])('the one-line installer installs and enrolls the agent %s', async (name, beginning) => {
     const pump = pumps[name]
     const key = await admin(`piko admin join-key create --names 'pump-*' 2>/dev/null`)
     pump.save(`${ROOT}/key`, key)
@@ -156,7 +156,7 @@ describe('a node of piko init, and agents from one line', () => {
     expect(other.output).toContain('give another one its own --name')
   })
 
-  test('a verified request, a rule, a block and a backup', async () => {
+  test('a request over verified HTTPS, an access rule, a block and a backup all work', async () => {
     const token = `piko token create --key-file piko/signing.pem --sub me --connect 'pump-*'`
     await server.must(`${token} > client.token`)
     await untilHello()
@@ -170,7 +170,7 @@ describe('a node of piko init, and agents from one line', () => {
       piko admin export piko.backup --passphrase-file passphrase.txt; test -s piko.backup`)
   })
 
-  test('all of it outlasts a restart of the machines, also if the agents come first', async () => {
+  test('the whole setup survives a reboot of every machine, even if the agents start first', async () => {
     const orders = pebble.orders.length
     await Promise.all(hosts().map(async (host) => host.powerOff()))
     await Promise.all(Object.values(pumps).map(async (host) => host.boot()))
@@ -184,7 +184,7 @@ describe('a node of piko init, and agents from one line', () => {
     expect(pebble.orders).toHaveLength(orders)
   })
 
-  test('an edit is reloaded, also right after a restart', async () => {
+  test('systemctl reload applies a config edit, even right after a restart', async () => {
     await server.must(`systemctl restart piko-server
       printf 'grace_period: 30s\\n' | cat piko/server.yaml - > piko/new
       mv piko/new piko/server.yaml
@@ -195,7 +195,7 @@ describe('a node of piko init, and agents from one line', () => {
     expect(await server.must('systemctl show -p NRestarts piko-server')).toBe('NRestarts=0')
   })
 
-  test('an upgrade follows no link in the state, and one that fails says why', async () => {
+  test('a reinstall follows no symlinks in the state directory, and a failed one reports the reason', async () => {
     const install = ofGuide('sudo piko install server')
     await server.must(`ln -s ${ROOT}/piko/signing.pem piko/state/a; ln -s /etc piko/state/b`)
     const failed = await server.run(`${install} --admin.bind-addr :8080`)
@@ -208,7 +208,7 @@ describe('a node of piko init, and agents from one line', () => {
     await untilHello()
   })
 
-  test('an agent that waits for approval says so, and connects after it', async () => {
+  test('installing an agent that needs approval prints its fingerprint, and the agent connects once approved', async () => {
     const pump = pumps['pump-18']
     pump.save(
       `${ROOT}/key`,
@@ -223,7 +223,7 @@ describe('a node of piko init, and agents from one line', () => {
     )
   })
 
-  test('uninstall keeps the state, with which the services come back', async () => {
+  test('uninstall keeps the state, and reinstalled services resume from it', async () => {
     const pump = pumps['pump-17']
     await pump.must(`${ofGuide('sudo piko uninstall agent')}; ! pgrep -u piko-agent-pump-17`)
     await server.must(`${ofGuide('sudo piko uninstall server')}; ! pgrep -u piko-server`)
@@ -234,8 +234,8 @@ describe('a node of piko init, and agents from one line', () => {
   })
 })
 
-describe('other ways to a service', () => {
-  test.each([`/srv/closed/it's 100% $HOME`, `${HOME}/piko`])('a node in %s', async (dir) => {
+describe('other ways to install a systemd service', () => {
+  test.each([`/srv/closed/it's 100% $HOME`, `${HOME}/piko`])('piko install works for a node configured in %s', async (dir) => {
     const host = pumps['pump-17']
     const label = String.raw`a=%n $PATH "b" \n;`
     const output = await host.must(`dir=${shellWord(dir)}
@@ -258,7 +258,7 @@ describe('other ways to a service', () => {
       'without "install"',
     ],
     ['root', 'sudo -u nobody piko install server', 'use sudo'],
-  ])('without %s, install says what to do', async (_name, line, advice) => {
+  ])('without %s, piko install fails with instructions', async (_name, line, advice) => {
     const output = expect.stringContaining(advice)
     expect(await pumps['pump-18'].run(line)).toEqual({ code: 1, output })
   })
@@ -266,9 +266,9 @@ describe('other ways to a service', () => {
   const file = 'deploy/systemd/piko-server.service'
   const { commit } = releases().find(({ version }) => version === '0.3.0')!
   test.each([
-    ['today', readFileSync(file, 'utf8')],
+    ['current', readFileSync(file, 'utf8')],
     ['0.3.0', String(execFileSync('git', ['show', `${commit}:${file}`]))],
-  ])('the unit of %s works when it is copied, and install takes its state', async (_name, unit) => {
+  ])('a manually copied unit file (%s) works, and piko install takes over its state', async (_name, unit) => {
     const host = pumps['pump-18']
     host.save('/etc/systemd/system/piko-server.service', unit)
     host.save('/etc/piko/server.yaml', 'admin: { bind_addr: 127.0.0.1:8002 }\n')

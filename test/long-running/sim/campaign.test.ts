@@ -5,7 +5,7 @@ import { runSeed } from './run-seed.ts'
 /** The rarest fault of checkers.test.ts shows within so many runs; `npm run sim` makes more. */
 const SEEDS = 100
 
-test(`simulator: ${SEEDS} runs keep all invariants, converge, and reach every rare state`, () => {
+test(`simulator: ${SEEDS} runs violate no invariant, converge, and cover every rare state`, () => {
   const sometimes = allRareStates()
   const violations: string[] = []
   for (let seed = 1; seed <= SEEDS; seed++) {

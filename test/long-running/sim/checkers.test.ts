@@ -44,7 +44,7 @@ function plant<T extends object>(
   })
 }
 
-test('checkers: detect a copy whose version decreases', () => {
+test("checkers: detect a replica of a node's state whose version decreases", () => {
   plant(NodeState.prototype, 'apply', (state, apply, delta: StateDelta) => {
     const changed = apply(delta)
     const isOld = delta.from > 0 && delta.to < state.version
@@ -62,7 +62,7 @@ test('checkers: detect a lost deletion', () => {
   expect(isCaughtBy('copies follow their owners', 20)).toBe(true)
 })
 
-test('checkers: detect a deleted key that returns', () => {
+test('checkers: detect a deleted key that is resurrected', () => {
   plant(NodeState.prototype, 'collect', (state) => {
     for (const entry of state.entries()) {
       if (entry.deleted) Object.assign(entry, { deleted: false, value: '1' })
@@ -76,7 +76,7 @@ test('checkers: detect a forgotten tombstone', () => {
   expect(isCaughtBy('buried stays buried', 60)).toBe(true)
 })
 
-test('checkers: detect a dead node that a peer vouches for without a new heartbeat', () => {
+test('checkers: detect a dead node that a peer reports as alive without a new heartbeat', () => {
   vi.spyOn(Peer.prototype, 'vouchedHeartbeat', 'get').mockImplementation(function vouch(
     this: Peer,
   ) {
@@ -86,7 +86,7 @@ test('checkers: detect a dead node that a peer vouches for without a new heartbe
   expect(isCaughtBy('no zombies', 200, 74)).toBe(true)
 })
 
-test('checkers: detect a packet one byte above the limit', () => {
+test('checkers: detect a gossip packet that is one byte over the size limit', () => {
   const checker = packetsKeepTheirBudget(new World({ seed: 1 }))
   const { packetBytesMax } = DEFAULT_GOSSIP
   checker.sent?.('10.0.0.1:1', '10.0.0.2:1', new Uint8Array(packetBytesMax))
@@ -96,17 +96,17 @@ test('checkers: detect a packet one byte above the limit', () => {
   expect(sendLarger).toThrow(Violation)
 })
 
-test('Gossiper: asserts on a packet one byte above the limit', () => {
+test('Gossiper: fails an assertion on a packet that is one byte over the size limit', () => {
   plant(Exchange.prototype, 'packetRoom', (_exchange, packetRoom) => Number(packetRoom()) + 1)
   expect(() => runSeed({ seed: 1 })).toThrow('packets stay within their budget')
 })
 
-test('checkers: detect a message that changes the keys of its receiver', () => {
+test("checkers: detect a gossip message that modifies the receiver's local keys", () => {
   plant(LocalNode.prototype, 'hear', (self) => self.upsert('endpoint:planted', '1'))
   expect(isCaughtBy('only its program changes a node', 3)).toBe(true)
 })
 
-test('checkers: detect a cluster that does not contact lost nodes', () => {
+test('checkers: detect a cluster that never tries to rejoin lost nodes', () => {
   plant(Rejoin.prototype, 'dueAddresses', () => [])
   plant(Rejoin.prototype, 'dueJoins', () => [])
   expect(isCaughtBy('liveness', 3)).toBe(true)

@@ -10,7 +10,7 @@ import {
 const SEEDS_MAX = 20
 const MINORITY = expect.stringMatching(/^503 .*no majority/)
 
-test('runs of enrollment under partitions keep all invariants', async () => {
+test('simulated enrollment runs with network partitions violate no invariant', async () => {
   const unreached = new Set(['enrolled in a partition', 'key used up', 'minority refused'])
   for (let seed = 1; unreached.size > 0 && seed <= SEEDS_MAX; seed++) {
     const result = await runEnrollmentSeed(seed)
@@ -38,7 +38,7 @@ async function cluster(size, hasRandomIds = false) {
 
 const faultsOf = ({ node }) => node.members.faults().map(({ code }) => code)
 
-test('a minority refuses from the first moment, also when forgotten and restarted', async () => {
+test('a node without quorum rejects enrollments immediately, and still does after a long partition and a restart', async () => {
   const { run, sim, sites, ask, operate, heal } = await cluster(3, true)
   const [alone, other] = sites
   await ask(alone, 'known')
@@ -67,7 +67,7 @@ test('a minority refuses from the first moment, also when forgotten and restarte
   expect(faultsOf(alone)).toEqual([])
 })
 
-test('a removal in a minority outlasts a later approval, and spares the next owner', async () => {
+test('an agent removal made without quorum wins over later approvals, but not over a new agent with the same name', async () => {
   const { run, sim, sites, operate, heal } = await cluster(3)
   const [first, , last] = sites
   const joinKey = await run.finish(run.makeJoinKey(first.node, 3, { needsApproval: true }))
@@ -88,7 +88,7 @@ test('a removal in a minority outlasts a later approval, and spares the next own
   ])
 })
 
-test('a removal in a minority outlasts later changes and re-imaged devices', async () => {
+test('an agent removal made without quorum wins over later changes and re-enrollments', async () => {
   const { run, sim, sites, operate } = await cluster(3)
   const [{ node }, , last] = sites
   const joinKey = await run.finish(run.makeJoinKey(node, 2, { reenroll: 'allow' }))
@@ -107,7 +107,7 @@ test('a removal in a minority outlasts later changes and re-imaged devices', asy
   expect(sim.violation).toBeUndefined()
 })
 
-test('a wrong clock on the oldest node stops only the enrollments at that node', async () => {
+test('a wrong clock on the coordinator only blocks enrollments sent to that node', async () => {
   const { run, sim, sites, ask, operate } = await cluster(3)
   const [wrong, other] = sites
   run.jump(wrong, YEARS_MS)
@@ -118,7 +118,7 @@ test('a wrong clock on the oldest node stops only the enrollments at that node',
   expect(sim.violation).toBeUndefined()
 })
 
-test('a clock that jumps during an enrollment brings back no cleared agent', async () => {
+test('a clock jump during an enrollment does not resurrect a cleared agent', async () => {
   const { run, sim, sites, ask, operate } = await cluster(3)
   const [first] = sites
   await ask(first, 'stolen')
@@ -130,7 +130,7 @@ test('a clock that jumps during an enrollment brings back no cleared agent', asy
   expect(first.node.roster.get('stolen')).toBeUndefined()
 })
 
-test('the last of three nodes enrolls after the two others have stopped at once', async () => {
+test('the last of three nodes still enrolls agents after the other two shut down simultaneously', async () => {
   const { run, sim, sites, ask } = await cluster(3)
   await run.finish(Promise.all(sites.slice(0, 2).map(async ({ node }) => run.stop(node))))
   expect(await ask(sites[2])).toBe('enrolled')
@@ -138,7 +138,7 @@ test('the last of three nodes enrolls after the two others have stopped at once'
   expect(sim.violation).toBeUndefined()
 })
 
-test('two of three nodes enroll under new ids after all have stopped at once', async () => {
+test('after all three nodes shut down, two of them restart with new ids and can enroll agents', async () => {
   const { run, sim, sites, ask } = await cluster(3, true)
   await run.finish(Promise.all(sites.map(async ({ node }) => run.stop(node))))
   for (const site of sites.slice(1)) run.start(site)
@@ -147,7 +147,7 @@ test('two of three nodes enroll under new ids after all have stopped at once', a
   expect(sim.violation).toBeUndefined()
 })
 
-test('crashed pods that return with new ids and empty disks do not add up', async () => {
+test('crashed pods that return with new ids and empty disks do not accumulate as voters', async () => {
   const { run, sim, sites, ask } = await cluster(3, true)
   for (const site of [...sites, ...sites]) {
     site.node.end()
@@ -160,7 +160,7 @@ test('crashed pods that return with new ids and empty disks do not add up', asyn
   expect(sim.violation).toBeUndefined()
 })
 
-test('a node that has lost its disk neither begins alone nor completes a majority', async () => {
+test('a node that lost its disk neither bootstraps alone nor counts towards a quorum', async () => {
   const { run, sim, sites, ask, heal } = await cluster(3)
   const [first, wiped, stale] = sites
   run.isolate([stale])
@@ -179,7 +179,7 @@ test('a node that has lost its disk neither begins alone nor completes a majorit
   await heal()
 })
 
-test('of two nodes the first member goes on, and the second when an operator says so', async () => {
+test('in a partitioned two-node cluster, the first voter keeps quorum, and the second needs an operator override', async () => {
   const { run, sim, sites, ask } = await cluster(2)
   const { members } = sites[0].node.majority
   const [first, second] = members.map((id) => sites.find((site) => site.id === id))

@@ -4,7 +4,7 @@ import { World } from './world.ts'
 
 /** Two processes with one node id: `n2+b` is a second process of n2 at another address. */
 
-test('node ids: a new process does not take the id of a living node', () => {
+test('node ids: a new process cannot take over the id of a live node', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n2 has shop 1
@@ -20,7 +20,7 @@ test('node ids: a new process does not take the id of a living node', () => {
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('node ids: a new process does not take the id of the only other node', () => {
+test('node ids: a new process cannot take over the id of the only node in the cluster', () => {
   const outcome = outcomeOf(`
     start n1
     agree within 2s
@@ -33,7 +33,7 @@ test('node ids: a new process does not take the id of the only other node', () =
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('node ids: a replacement takes the id after the killed node is declared dead', () => {
+test('node ids: a replacement takes over the id once the killed node is declared dead', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n2 has old 1
@@ -53,7 +53,7 @@ test('node ids: a replacement takes the id after the killed node is declared dea
 })
 
 test.each(['leave n2\n wait 500ms\n crash n2', 'crash n2\n wait 8s', 'crash n2\n wait 3m'])(
-  'node ids: a replacement at another address starts at once after: %s',
+  'node ids: a replacement at another address takes over the id immediately after the steps: %s',
   (end) => {
     const outcome = outcomeOf(`
       start n1 n2 n3
@@ -69,7 +69,7 @@ test.each(['leave n2\n wait 500ms\n crash n2', 'crash n2\n wait 8s', 'crash n2\n
   },
 )
 
-test('node ids: after a partition, the older of two nodes with one id keeps it', () => {
+test('node ids: when a partition heals, the older of two nodes with the same id keeps it', () => {
   const outcome = outcomeOf(`
     start n1 n2
     n2 has shop 1
@@ -89,7 +89,7 @@ test('node ids: after a partition, the older of two nodes with one id keeps it',
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('node ids: a suspended node gets its id back from its replacement', () => {
+test('node ids: a suspended node reclaims its id from its replacement when it resumes', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n2 has shop 1
@@ -108,7 +108,7 @@ test('node ids: a suspended node gets its id back from its replacement', () => {
 
 // With seeds 147 and 262 the older process hears that it has left before it hears of the younger.
 test.each([1, 147, 262])(
-  'node ids: the older process stays when two parts meet (seed %i)',
+  'node ids: when two clusters merge, the older process with a duplicate id stays (seed %i)',
   (seed) => {
     const world = new World({ seed, checkers: [] })
     world.start('n1', [])

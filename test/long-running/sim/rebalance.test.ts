@@ -80,7 +80,7 @@ function settle(cluster: Cluster): number {
   return Number.POSITIVE_INFINITY
 }
 
-test('upstreamsToShed: fifty nodes become balanced after any joins and leaves, and stay so', () => {
+test('upstreamsToShed: fifty nodes converge to a stable balance after random joins and leaves', () => {
   const random = seededRandom(SEED)
   const cluster = new Cluster(random)
   for (let change = 0; change < 40; change++) {

@@ -9,7 +9,7 @@ const SEEDS = 36
 const SLOW = { timeout: 600_000 }
 
 test(
-  `${SEEDS} runs of records, readiness, events and webhooks keep all invariants`,
+  `${SEEDS} simulated runs of records, readiness, events and webhooks violate no invariant`,
   SLOW,
   async () => {
     const reached = new Set<string>()
@@ -37,7 +37,7 @@ test(
   },
 )
 
-test.each([1, 2, 3, 4, 5, 6])('months of absences and wrong clocks, seed %d', async (seed) => {
+test.each([1, 2, 3, 4, 5, 6])('months-long node outages and clock skew violate no record invariant (seed %d)', async (seed) => {
   expect((await runAbsenceSeed(seed)).violation).toBeUndefined()
 })
 
@@ -61,7 +61,7 @@ async function violationsOf(
   return violations
 }
 
-test('a node that hears of the others, and cannot fetch their records, is not ready', async () => {
+test('a node that sees its peers but cannot fetch their records does not become ready', async () => {
   const violations = await violationsOf({ seeds: 2, hasDisks: false }, async (run) => {
     const { sim } = run
     void run.records.write(sim.pick(sim.members))
@@ -75,7 +75,7 @@ test('a node that hears of the others, and cannot fetch their records, is not re
   expect(violations).toEqual([])
 })
 
-test('the events of the last moment outlive a stop of all nodes', async () => {
+test('events emitted just before all nodes stop are not lost', async () => {
   const violations = await violationsOf({ seeds: 8, hasDisks: true }, async (run) => {
     const { sim, events } = run
     events.failReceiver()
@@ -86,7 +86,7 @@ test('the events of the last moment outlive a stop of all nodes', async () => {
   expect(violations).toEqual([])
 })
 
-test('events of one millisecond stay in order when a node gets them in two ways', async () => {
+test('events from the same millisecond stay in order when a node receives them over two paths', async () => {
   const violations = await violationsOf({ seeds: 8, hasDisks: false }, async (run) => {
     const { sim, events } = run
     const source = sim.pick(sim.members)

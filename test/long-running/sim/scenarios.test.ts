@@ -15,7 +15,7 @@ test('cluster: all nodes route an endpoint to its owner until it disconnects', (
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a crash is detected in 6 s, and the node is forgotten in 2 min for good', () => {
+test('cluster: a crashed node is detected within 6 s, and permanently forgotten within 2 min', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3 n4 n5
     n5 has shop 1
@@ -33,7 +33,7 @@ test('cluster: a crash is detected in 6 s, and the node is forgotten in 2 min fo
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a restart with the same id replaces the old state at once', () => {
+test('cluster: a restart with the same id replaces the old state immediately', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n3 has old 1
@@ -47,7 +47,7 @@ test('cluster: a restart with the same id replaces the old state at once', () =>
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a node that was suspended during a death does not revive the dead node', () => {
+test('cluster: a node that was suspended while a peer died does not resurrect that peer', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n2 has shop 1
@@ -64,7 +64,7 @@ test('cluster: a node that was suspended during a death does not revive the dead
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: converges after a partition that is longer than tombstones exist', () => {
+test('cluster: converges after a partition that outlasts the tombstone TTL', () => {
   const outcome = outcomeOf(`
     start n1 n2
     n1 has shop 1
@@ -79,7 +79,7 @@ test('cluster: converges after a partition that is longer than tombstones exist'
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a node that receives nothing does not make others unreachable', () => {
+test('cluster: a node that receives no packets does not cause its peers to be marked unreachable', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3 n4
     n1 has shop 1
@@ -94,7 +94,7 @@ test('cluster: a node that receives nothing does not make others unreachable', (
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: heartbeats travel over other nodes if the direct path is broken', () => {
+test('cluster: heartbeats propagate through other nodes when the direct path is down', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n3 has shop 1
@@ -108,7 +108,7 @@ test('cluster: heartbeats travel over other nodes if the direct path is broken',
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a node that joins after a death does not learn of the dead node', () => {
+test('cluster: a node that joins after a peer died never learns about that peer', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     agree within 1s
@@ -123,7 +123,7 @@ test('cluster: a node that joins after a death does not learn of the dead node',
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: a node that left stays left, and its id can return', () => {
+test('cluster: a node that left gracefully keeps the status "left", and its id can rejoin', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     n3 has shop 1
@@ -142,7 +142,7 @@ test('cluster: a node that left stays left, and its id can return', () => {
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: works with half of all packets lost', () => {
+test('cluster: converges and detects failures with 50 % packet loss', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3 n4 n5
     agree within 5s
@@ -157,13 +157,13 @@ test('cluster: works with half of all packets lost', () => {
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('outcomeOf: reports a sentence that does not hold with its time', () => {
+test('outcomeOf: reports a failed scenario assertion with its time, and throws on an unknown step', () => {
   const outcome = outcomeOf('start n1\nwait 2s\nn1 holds n2 reachable')
   expect(outcome).toBe('n1 holds n2 reachable at 2000.0 ms: it is unknown')
   expect(() => outcomeOf('dance n1')).toThrow('no such sentence')
 })
 
-test('cluster: a snapshot that fits into no packet is fetched over a stream', () => {
+test('cluster: a snapshot that is too large for a packet is fetched over a stream', () => {
   const outcome = outcomeOf(
     `
     start n1 n2
@@ -181,7 +181,7 @@ test('cluster: a snapshot that fits into no packet is fetched over a stream', ()
   expect(outcome).toBe(AS_TOLD)
 })
 
-test('cluster: packets in the buffers of a suspended node revive no dead node', () => {
+test('cluster: stale packets buffered by a suspended node do not resurrect a dead node', () => {
   const outcome = outcomeOf(`
     start n1 n2 n3
     agree within 1s

@@ -34,7 +34,7 @@ async function withForward(decide: RequestListener, rule: object = {}, settings:
   return { proxy: node.addresses.proxy, forward, asked, served }
 }
 
-test('the server is asked as by Traefik and nginx, and no client speaks for Piko', async () => {
+test("the forward auth request has Traefik's and nginx's headers, which a client cannot spoof", async () => {
   const { proxy, asked } = await withForward((_, response) => response.writeHead(202).end())
   const headers = {
     host: 'open.piko.example.com',
@@ -71,7 +71,7 @@ test('the server is asked as by Traefik and nginx, and no client speaks for Piko
 test.each([
   ['oauth2-proxy', 'X-Auth-Request-'],
   ['Authelia', 'Remote-'],
-])('the caller that %s names reaches the service, and its cookie the client', async (_, prefix) => {
+])('identity headers from %s reach the service, and its Set-Cookie reaches the client', async (_, prefix) => {
   const { proxy, served } = await withForward(
     ({ headers }, response) => {
       response.setHeader(`${prefix}User`, 'ann').setHeader(`${prefix}Email`, 'ann@example.com')
@@ -87,7 +87,7 @@ test.each([
   expect(served).toMatchObject([{ ...caller, 'x-forwarded-groups': 'dev,ops' }])
 })
 
-test.each([302, 401, 403])('the client gets a %i as the server sent it', async (status) => {
+test.each([302, 401, 403])('a %i from the forward auth server is passed to the client unchanged', async (status) => {
   const fields = { location: 'https://id.example.com/', 'set-cookie': ['a=1', 'b=2'] }
   const { proxy, served } = await withForward((_, response) => {
     response.writeHead(status, fields).end('sign in')
@@ -101,11 +101,11 @@ test.each<[string, RequestListener | undefined]>([
   ['responds 500', (_, response) => response.writeHead(500).end('at 10.0.0.7')],
   ['responds 404', (_, response) => response.writeHead(404).end()],
   ['closes the connection', ({ socket }) => socket.destroy()],
-  ['breaks off a 200', ({ socket }) => socket.end('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n')],
+  ['truncates a 200', ({ socket }) => socket.end('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n')],
   ['sends a huge page', (_, response) => response.writeHead(401).end(Buffer.alloc(1 << 20))],
   ['never responds', () => {}],
   ['is down', undefined],
-])('while the server %s, its endpoint is closed and others go on', async (_, decide) => {
+])('when the forward auth server %s, its endpoint returns 503 and other endpoints still work', async (_, decide) => {
   const { proxy, forward, served } = await withForward(decide ?? (() => {}))
   if (decide === undefined) await forward.close()
   const { status, body } = await send(proxy)
@@ -114,7 +114,7 @@ test.each<[string, RequestListener | undefined]>([
   expect((await send(proxy, { headers: { 'x-piko-endpoint': 'other' } })).status).toBe(200)
 })
 
-test('behind a trusted proxy, the slow questions of one client keep no other out', async () => {
+test("behind a trusted proxy, one client's slow forward auth requests do not block other clients", async () => {
   const held = []
   const { proxy } = await withForward(
     ({ headers }, response) => (headers.cookie === 'slow' ? held.push(response) : response.end()),
@@ -131,7 +131,7 @@ test('behind a trusted proxy, the slow questions of one client keep no other out
   await Promise.all(slow)
 })
 
-test('heads as large as those of the port pass in both directions', async () => {
+test('headers up to max_header_bytes pass to and from the forward auth server', async () => {
   const { proxy, asked } = await withForward(
     ({ headers }, response) => {
       const cookies = Array.from({ length: Number(headers['x-count']) }, () => cookie)
@@ -158,7 +158,7 @@ test('heads as large as those of the port pass in both directions', async () => 
   expect([status, String(body)]).toEqual([503, expect.stringContaining('max_header_bytes')])
 })
 
-test('proxy.forward.tls applies to the next question, also with kept connections', async () => {
+test('changes to proxy.forward.tls apply to the next auth request, despite keep-alive connections', async () => {
   const [authority, other, trusted] = ['A', 'B', 'C'].map((name) => new TestAuthority(name))
   const names = []
   const own = readCertificate(authority.issue({ names: ['DNS:auth.test'] }))
@@ -208,7 +208,7 @@ const SERVERS_FIELDS = [
   'x-forwarded-preferred-username',
 ]
 
-test('no client speaks in the headers of a forward server, not even a trusted proxy', async () => {
+test('forward auth identity headers sent by a client are stripped, even from a trusted proxy', async () => {
   const rule = { path: '/private', forward_headers: ['X-Team'] }
   const { proxy, asked, served } = await withForward((_, response) => response.end(), rule, {
     trusted_proxies: ['127.0.0.1'],
@@ -222,7 +222,7 @@ test('no client speaks in the headers of a forward server, not even a trusted pr
   expect(served.at(-1)['x-auth-request-user']).toBe('ann')
 })
 
-test('forward_headers passes headers of the server on, in place of the client’s', async () => {
+test('forward_headers copies headers from the auth response, replacing those sent by the client', async () => {
   const fields = { authorization: 'Bearer of-the-server', 'x-team': ['a', 'b'], 'x-other': 'c' }
   const { proxy, served } = await withForward(
     ({ headers }, response) => response.writeHead(200, headers['x-quiet'] ? {} : fields).end(),
@@ -239,7 +239,7 @@ test('forward_headers passes headers of the server on, in place of the client’
   ])
 })
 
-test('a forward server never takes a proxy for the client', async () => {
+test("the forward auth server is never given a trusted proxy's address as the client IP", async () => {
   const trust = { trusted_proxies: ['127.0.0.1', '10.0.0.1'] }
   const { proxy, asked } = await withForward((_, response) => response.end(), {}, trust)
   for (const chain of ['203.0.113.9', '203.0.113.9, 10.0.0.1']) {

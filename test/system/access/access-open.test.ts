@@ -131,7 +131,7 @@ async function openOne(kind, { proxy, host, credentials }) {
 }
 
 const WAYS = {
-  'own node': async (yaml) => (await startCluster(1, { yaml }))[0].addresses,
+  'local node': async (yaml) => (await startCluster(1, { yaml }))[0].addresses,
   relayed: async (yaml) => {
     const [owner, edge] = await startCluster(2, { yaml })
     // Operators act at the other node than the one that decides.
@@ -319,7 +319,7 @@ function rowsOf(scene) {
   return { lost, kept }
 }
 
-test.each(Object.keys(WAYS))('%s: what loses its access ends, and nothing else', async (way) => {
+test.each(Object.keys(WAYS))('%s: open connections are closed when they lose access, and all others stay open', async (way) => {
   const scene = await startScene(way)
   const { proxy, upstream } = scene.ports
   const { lost, kept } = rowsOf(scene)
@@ -363,7 +363,7 @@ async function startSingle(login = {}, access = []) {
   return { node, services, at: { proxy: node.addresses.proxy, host: 'app.piko.test' } }
 }
 
-test('a silent WebSocket ends with the idle timeout, and one with traffic does not', async () => {
+test('the login idle timeout closes an idle WebSocket, but not an active one', async () => {
   const { node, at } = await startSingle({ idle_timeout: '3s' }, [
     { endpoint: 'app', allow: ['login'] },
   ])
@@ -384,7 +384,7 @@ test('a silent WebSocket ends with the idle timeout, and one with traffic does n
   expect(await metricOf(node, 'piko_proxy_access_ended_total{kind="websocket"}')).toBe(1)
 })
 
-test('a request that waits gets its response after a revocation, but no stream', async () => {
+test('after a revocation, a pending request still gets a complete response, but streams and uploads are aborted', async () => {
   const { node, services, at } = await startSingle()
   const headers = { ...(await bearer({ sub: 'eve' })), 'x-piko-endpoint': 'app' }
   const ask = async (count) => {

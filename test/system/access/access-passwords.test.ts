@@ -8,7 +8,7 @@ import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { startAgent, startServer } from '../../support/piko.ts'
 
-test('the built program admits the users of a file, and follows its changes', async () => {
+test('basic auth accepts the users in an htpasswd file, and picks up changes to the file', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-users-'))
   const [users, config] = [join(folder, 'htpasswd'), join(folder, 'server.yaml')]
   writeFileSync(users, `${HTPASSWD.ann}\n${HTPASSWD.old}\n`)
@@ -40,7 +40,7 @@ test('the built program admits the users of a file, and follows its changes', as
   await expect.poll(async () => status('bob', 'secret')).toBe(503)
 })
 
-test('behind a trusted proxy, only the client that guesses is refused', async () => {
+test('behind a trusted proxy, only the client that guesses passwords is rate-limited', async () => {
   const users = join(mkdtempSync(join(tmpdir(), 'piko-users-')), 'htpasswd')
   // The first hash has a cost of 12, and no known password.
   writeFileSync(users, `slow:$2y$12$${'.'.repeat(53)}\n${HTPASSWD.bob}\n`)

@@ -13,7 +13,7 @@ async function apiWith(proxy: object): Promise<ApiClient> {
   return new ApiClient(await startServer([], JSON.stringify({ proxy })))
 }
 
-test('a rule that is written at one node holds at another, until it is deleted', async () => {
+test('an access rule created on one node is enforced on another until it is deleted', async () => {
   const [first, second] = (await startCluster(2, { flags: SECRET })) as [
     ClusterMember,
     ClusterMember,
@@ -37,7 +37,7 @@ test('a rule that is written at one node holds at another, until it is deleted',
   expect(await api.call('deleteAccessRule', { params })).toMatchObject({ status: 404 })
 })
 
-test('a rule that could not work is refused with the reason', async () => {
+test('an invalid or shadowed access rule is rejected with the reason', async () => {
   const api = await apiWith({ access: [{ endpoint: 'db-*', allow: [] }] })
   for (const [rule, status, error] of [
     [{ allow: ['token'] }, 400, 'token needs keys in proxy.auth'],
@@ -62,7 +62,7 @@ test('a rule that could not work is refused with the reason', async () => {
   expect(await api.get('listAccessRules')).toMatchObject({ rules: [{ endpoint: 'db-*' }] })
 })
 
-test('a URL is explained by the rules that a request for it has to meet', async () => {
+test('explainAccess lists the access rules that apply to a URL, and whom they allow', async () => {
   const forward = { allow: ['forward'], forward_url: 'http://piko:s3cret@127.0.0.1:1/' }
   const api = await apiWith({
     hosts: [{ host: 'graphs.example.com', endpoint: 'grafana' }],
@@ -88,7 +88,7 @@ test('a URL is explained by the rules that a request for it has to meet', async 
   }
 })
 
-test('a node that restarts applies its saved rules from the first request', async () => {
+test('a restarted node enforces its stored access rules from the first request', async () => {
   const flags = ['--state-dir', stateFolder()]
   const before = await startServer(flags)
   const rule = { params: { name: 'a' }, body: { endpoint: ENDPOINT, allow: [] } }
@@ -98,7 +98,7 @@ test('a node that restarts applies its saved rules from the first request', asyn
   expect((await send(addresses.proxy)).status).toBe(403)
 })
 
-test('an invalid stored rule closes its endpoints and is reported until it is mended', async () => {
+test('an invalid stored access rule denies all requests to its endpoints, and is reported until it is fixed', async () => {
   const node = await startServer()
   const api = new ApiClient(node)
   const params = { name: 'old' }
@@ -132,7 +132,7 @@ test('an invalid stored rule closes its endpoints and is reported until it is me
   await expect.poll(status).toBe(502)
 })
 
-test('a tenant with an empty audience is refused, unless a release has stored it', async () => {
+test('a tenant with an empty audience is rejected by the API, but accepted as a record from an earlier release', async () => {
   const api = new ApiClient(await startServer())
   const params = { id: 'acme' }
   const auth = { hmac_secret_key: 'k'.repeat(32), rsa_public_key: '' }

@@ -59,10 +59,10 @@ const LIKE_ADMIN = String.raw`/admin /admin/ /admin?x /%61dmin /ADMIN /Admin/a /
   http://app.piko.test/open/../admin`.split(/\s+/)
 
 test.each([
-  ['a closed path in an open site', [{ path: '/admin', allow: ['token'] }, { allow: ['public'] }]],
-  ['an open path in a closed site', [{ path: '/open', allow: ['public'] }, { allow: ['token'] }]],
-  ['an open path before proxy.auth', [{ path: '/open', allow: ['public'] }]],
-])('%s: no spelling of a path gets the more generous rule', async (_, rules) => {
+  ['a protected path on a public site', [{ path: '/admin', allow: ['token'] }, { allow: ['public'] }]],
+  ['a public path on a protected site', [{ path: '/open', allow: ['public'] }, { allow: ['token'] }]],
+  ['a public path with proxy.auth as the fallback', [{ path: '/open', allow: ['public'] }]],
+])('%s: no alternative spelling of a path matches the more permissive rule', async (_, rules) => {
   const access = rules.map((rule) => ({ endpoint: 'app', ...rule }))
   const { service, status } = await start({ auth, access })
   const statuses = async (paths: readonly string[], headers = {}) =>
@@ -99,7 +99,7 @@ const FORGED = {
   'X.Forwarded.Email': 'root',
 }
 
-test('only Piko names the caller at an endpoint with rules, also behind a proxy', async () => {
+test('on an endpoint with access rules, client-supplied identity headers are stripped, even behind a trusted proxy', async () => {
   const access = [
     { endpoint: 'app', path: '/open', allow: ['public'] },
     { endpoint: 'app', path: '/named', allow: ['token'] },
@@ -135,7 +135,7 @@ test('only Piko names the caller at an endpoint with rules, also behind a proxy'
   expect(service.requests.at(-1)?.headers['x-forwarded-user']).toBe('root')
 })
 
-test("a public endpoint gets the service's own credentials, and never Piko's", async () => {
+test("a public endpoint receives the service's own Authorization header, but never a Piko token", async () => {
   const access = [{ endpoint: 'app', allow: ['public'] }]
   const { node, status, last } = await start({ auth, access })
   const { authorization } = await bearer()
@@ -156,7 +156,7 @@ test("a public endpoint gets the service's own credentials, and never Piko's", a
   expect(await metricOf(node, 'piko_proxy_errors_total{reason="refused"}')).toBe(1)
 })
 
-test('the rule is that of the endpoint that gets the request, however it is named', async () => {
+test('the rule of the target endpoint applies, whether it is selected by header, host or absolute URL', async () => {
   const access = [
     { endpoint: 'www', allow: ['public'] },
     { endpoint: 'app', allow: [] },
@@ -175,7 +175,7 @@ test('the rule is that of the endpoint that gets the request, however it is name
   expect(await status('/', www)).toBe(200)
 })
 
-test.each([true, false])('tenants with namespaces %s get round no rule', async (namespaces) => {
+test.each([true, false])('a tenant cannot bypass an access rule (tenant_namespaces: %s)', async (namespaces) => {
   const ofAcme = makeSigningKey('HS256')
   const acme = { id: 'acme', auth: { hmac_secret_key: ofAcme.verifier }, domains: ['acme.test'] }
   const access = [
@@ -205,7 +205,7 @@ test.each([true, false])('tenants with namespaces %s get round no rule', async (
   expect(await status('www.piko.test', byClaim)).toBe(200)
 })
 
-test('networks, preflights and rates', async () => {
+test('an access rule enforces its IP allowlist and rate limit, and lets CORS preflights skip auth', async () => {
   const rule = { allow: ['token'], networks: ['10.0.0.0/8'], preflight: true, rate: '2/h' }
   const access = [{ endpoint: 'app', ...rule }]
   const { ask, status } = await start({ auth, access, trusted_proxies: ['127.0.0.1'] })
@@ -225,7 +225,7 @@ test('networks, preflights and rates', async () => {
   expect(Number(headers['retry-after'])).toBeGreaterThan(1_000)
 })
 
-test('the access log names the caller and the call of MCP, and a revocation ends it', async () => {
+test('the access log records the caller and MCP method, and revoking the caller closes its WebSocket', async () => {
   const access = [{ endpoint: 'app', allow: ['token'], claims: { groups: ['ops'] } }]
   const { node, status } = await start({ auth, access })
   const ann = await bearer({ sub: 'ann', groups: ['ops'] })
@@ -243,7 +243,7 @@ test('the access log names the caller and the call of MCP, and a revocation ends
   expect(await status('/', ann)).toBe(401)
 })
 
-test.each([1, 2])('%i workers: a reload closes an endpoint and its WebSockets', async (workers) => {
+test.each([1, 2])('%i workers: a reload that denies access to an endpoint also closes its open WebSockets', async (workers) => {
   const file = settingsFile('proxy: {}')!
   const write = (allow: string) =>
     writeFileSync(file, `proxy: {access: [{endpoint: app, ${allow}}]}`)

@@ -27,7 +27,7 @@ interface Ports {
 }
 
 const WAYS: Record<string, (yaml: string) => Promise<Ports>> = {
-  'own node': async (yaml) => (await startCluster(1, { yaml }))[0]!.addresses,
+  'local node': async (yaml) => (await startCluster(1, { yaml }))[0]!.addresses,
   relayed: async (yaml) => {
     const [owner, edge] = await startCluster(2, { yaml })
     return { ...edge!.addresses, upstream: owner!.addresses.upstream }
@@ -167,7 +167,7 @@ async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promis
   return served
 }
 
-test.each(Object.keys(WAYS))('%s: only what a rule admits reaches the service', async (way) => {
+test.each(Object.keys(WAYS))('%s: for every protocol and proxy chain, only requests that a rule allows reach the service', async (way) => {
   const table = await accessTable()
   const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
   const rows = await table.rows(proxy)

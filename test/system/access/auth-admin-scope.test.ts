@@ -52,8 +52,8 @@ describe.each([
   ['proxy', 'proxy', [HMAC('proxy')], ''],
   ['upstream', 'upstream', [HMAC('upstream')], ''],
   ['a tenant', 'tenant acme', [], TENANT_YAML],
-])('with the key of %s', (_, name, flags, yaml) => {
-  test('admin asks for piko.admin, and says so at the start', async () => {
+])('when the admin port shares its key with %s', (_, name, flags, yaml) => {
+  test('the admin port requires the piko.admin claim, and logs a warning at startup', async () => {
     const node = await startServer([HMAC('admin'), ...flags], yaml)
     expect(await answerTo(node, 'endpoints')).toBe(READ_REQUIRED)
     expect(await answerTo(node, 'everything', { path: '/metrics' })).toBe(READ_REQUIRED)
@@ -64,7 +64,7 @@ describe.each([
   })
 })
 
-test('a key that only admin has reads without a claim, and writes with one only', async () => {
+test('with a key used only by the admin port, reads need no claim, but writes need piko.admin=write', async () => {
   const node = await startServer([HMAC('admin')])
   expect(await answerTo(node, 'everything')).toBe('200')
   for (const path of [STATUS, '/metrics', '/nothing', `${STATUS}?forward=local`]) {
@@ -78,14 +78,14 @@ test('a key that only admin has reads without a claim, and writes with one only'
   expect(node.log.count(WARNING)).toBe(0)
 })
 
-test('of two keys of admin, the one that is shared asks for the claim', async () => {
+test('with two admin keys, only the shared one requires the piko.admin claim', async () => {
   const rsa = `--admin.auth.rsa-public-key=${own.verifier}`
   const node = await startServer([HMAC('admin'), rsa, HMAC('upstream')])
   expect(await answerTo(node, 'own')).toBe('200')
   expect(await answerTo(node, 'everything')).toBe(READ_REQUIRED)
 })
 
-test('through another node the claim is asked for, too', async () => {
+test('the piko.admin claim is also required for requests forwarded to another node', async () => {
   const flags = [HMAC('admin'), HMAC('proxy')]
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const path = `${STATUS}?forward=n2`
@@ -93,7 +93,7 @@ test('through another node the claim is asked for, too', async () => {
   expect(await answerTo(n1, 'read', { path })).toBe('200')
 })
 
-test('a node that shares keys refuses what another one lets through to it', async () => {
+test('a node with a shared admin key rejects a forwarded request that the first node accepted', async () => {
   const n1 = await startMember('n1', [HMAC('admin')])
   const { host, port } = n1.addresses.gossip
   const n2 = await startMember('n2', [
@@ -107,7 +107,7 @@ test('a node that shares keys refuses what another one lets through to it', asyn
   expect(await answerTo(n2, 'endpoints')).toBe(READ_REQUIRED)
 })
 
-test('of one key set every key is shared, unless audiences tell tokens apart', async () => {
+test('a JWKS used by two ports counts as shared, unless the ports have different audiences', async () => {
   const server = await KeyServer.start()
   server.serve({ a: own })
   const jwks = (port: string) => `--${port}.auth.jwks.endpoint=${server.url.href}`
@@ -126,7 +126,7 @@ async function status(node: RunningServer, token: readonly string[]): Promise<st
   return (await runPiko(['status', 'upstream', 'endpoints', atNode(node), ...token])).stderr
 }
 
-test('piko status says what its token lacks', async () => {
+test('piko status explains a missing token or a missing admin scope', async () => {
   const node = await startServer([HMAC('admin'), HMAC('upstream')])
   expect(await status(node, [])).toContain(
     '401 (missing authorization; set PIKO_ADMIN_TOKEN, or give a token with --token-file)',
@@ -137,7 +137,7 @@ test('piko status says what its token lacks', async () => {
   expect(await status(node, ['--token', tokens.read])).toBe('')
 })
 
-test('token create --admin read makes a token that reads, and does nothing else', async () => {
+test('token create --admin read creates a token that can read the admin API but not reach endpoints', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-admin-token-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const keyFile = join(folder, 'admin.key')
@@ -150,7 +150,7 @@ test('token create --admin read makes a token that reads, and does nothing else'
   expect((await knock(node.addresses.proxy, { fields })).body).toContain('endpoint not permitted')
 })
 
-test('a stream of events ends when the token of its reader is revoked', async () => {
+test("an event stream is closed when its reader's token is revoked", async () => {
   const node = await startServer([HMAC('admin')])
   const clientOf = (token) => new ApiClient(node, { authorization: `Bearer ${token}` })
   const reader = clientOf(await signToken(shared, { sub: 'eve', piko: { admin: 'read' } }))

@@ -64,7 +64,7 @@ async function statusesOf(node: RunningServer, token: string, namespace = 'shop'
   ]
 }
 
-test('mappings alone say what the tokens of issuers permit, beside other keys', async () => {
+test("an issuer's tokens get their permissions only from mappings, and static keys keep working", async () => {
   const [one, two, stranger] = await Promise.all([startIssuer(), startIssuer(), startIssuer()])
   const own = makeSigningKey('HS256')
   const auth = { hmac_secret_key: own.verifier, issuers: [one.settings, two.settings] }
@@ -91,7 +91,7 @@ test('mappings alone say what the tokens of issuers permit, beside other keys', 
   expect(one.asked).toHaveLength(2)
 })
 
-test('the admin port with the key set of an issuer gives its tokens no right to read', async () => {
+test("an issuer's tokens get no admin read access when the admin port uses the same JWKS", async () => {
   const [server, key] = [await KeyServer.start(), makeSigningKey('ES256')]
   server.serve({ a: key })
   const { href } = server.url
@@ -105,7 +105,7 @@ test('the admin port with the key set of an issuer gives its tokens no right to 
   expect(await statusesOf(node, token)).toEqual([101, 502, 403])
 })
 
-test('a public endpoint takes the tokens of its service, which no issuer has signed', async () => {
+test("a public endpoint accepts the service's own bearer tokens when issuers are configured", async () => {
   const auth = { issuers: [(await startIssuer()).settings] }
   const access = [{ endpoint: 'www', allow: ['public'] }]
   const node = await startServer([], JSON.stringify({ proxy: { auth, access } }))
@@ -113,7 +113,7 @@ test('a public endpoint takes the tokens of its service, which no issuer has sig
   expect((await knock(node.addresses.proxy, { fields })).status).toBe(502)
 })
 
-test('the token for the keys is read again, and goes to no other origin', async () => {
+test("an issuer's token_file is reread for each fetch, and its token is not sent to another origin", async () => {
   const [issuer, other] = await Promise.all([startIssuer(), startIssuer()])
   const file = join(mkdtempSync(join(tmpdir(), 'piko-issuer-')), 'token')
   writeFileSync(file, 'first\n')
@@ -133,7 +133,7 @@ test.each([
   [{ jwks_uri: 'http://127.0.0.1:1/keys' }, 'is not https'],
   [{ jwks_uri: 'file:///keys.json' }, 'is not https'],
   [{ jwks_uri: 17 }, 'has no jwks_uri'],
-])('metadata with %j gives no keys', async (change, reason) => {
+])('no keys are loaded from issuer metadata with %j', async (change, reason) => {
   const { settings, metadata, sign } = await startIssuer()
   Object.assign(metadata, change)
   const node = await startServer([], onAllPorts({ issuers: [settings] }))
@@ -141,7 +141,7 @@ test.each([
   expect(node.log.fieldsOf('key set not loaded')[0]?.reason).toContain(reason)
 })
 
-test('secrets in the key set of an issuer verify nothing', async () => {
+test("symmetric and private keys in an issuer's JWKS are not used to verify tokens", async () => {
   const { settings, keys, sign } = await startIssuer()
   const secrets = [makeSigningKey('HS256'), makeSigningKey('ES256')]
   keys.push(...secrets.map((key) => ({ ...key.privateKey.export({ format: 'jwk' }), kid: 'a' })))
@@ -150,7 +150,7 @@ test('secrets in the key set of an issuer verify nothing', async () => {
   expect(await listenStatus(node, await sign())).toBe(101)
 })
 
-test('a tunnel renews its token, and revocations by sub and jti apply', async () => {
+test("a tunnel renews an issuer's token, and revocations by sub and jti apply to it", async () => {
   const { settings, sign } = await startIssuer()
   const yaml = JSON.stringify({ upstream: { auth: { issuers: [settings] } } })
   const { node, url } = await startNode([], yaml)
@@ -167,7 +167,7 @@ test('a tunnel renews its token, and revocations by sub and jti apply', async ()
   expect(await listenStatus(node, await sign())).toBe(401)
 })
 
-test('tenants have issuers, and a mapping binds a token to its tenant', async () => {
+test('tenants can have their own issuers, and a mapping binds a token to one tenant', async () => {
   const [server, key] = [await KeyServer.start(), makeSigningKey('ES256')]
   server.serve({ a: key })
   const issuer = { issuer: 'k8s', audience: 'piko', jwks_url: server.url.href }
@@ -205,7 +205,7 @@ test('tenants have issuers, and a mapping binds a token to its tenant', async ()
   }
 })
 
-test("an issuer's settings name the caller for rules, services and revocations", async () => {
+test("an issuer's claim settings determine the caller identity for rules, identity headers and revocations", async () => {
   const { settings, sign } = await startIssuer()
   const chosen = { name_claim: 'upn', groups_claim: 'realm_access/roles', trust_email: true }
   const mappings = [{ claims: { sub: '*' }, connect: ['*'] }]

@@ -65,7 +65,7 @@ async function tried(nodes: readonly ClusterMember[], result: 'loaded' | 'failed
   }
 }
 
-test('keys rotate under nodes, and no port lets in whom the last set does not', async () => {
+test('after a JWKS rotation, every port accepts only tokens signed by the current keys', async () => {
   const server = await KeyServer.start()
   server.serve({ a: keys.a })
   const nodes = await cluster(server)
@@ -82,10 +82,10 @@ test('keys rotate under nodes, and no port lets in whom the last set does not', 
 
 test.each([
   ['fails', 503, ''],
-  ['lies', 200, '<html>sign in</html>'],
-  ['damages its keys', 200, '{"keys":[{}]}'],
+  ['returns HTML', 200, '<html>sign in</html>'],
+  ['returns invalid keys', 200, '{"keys":[{}]}'],
 ])(
-  'while the server %s the last keys stay, and no other token is accepted',
+  'while the JWKS server %s, cached keys keep working and tokens with unknown keys get 503',
   async (_how, ...said) => {
     const [status, body] = said
     const server = await KeyServer.start()

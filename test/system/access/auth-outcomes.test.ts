@@ -245,7 +245,7 @@ const KINDS: readonly (readonly [string, string, FlagsOf])[] = [
 
 const OF_SIGNATURES = /stranger|changed|unsigned|service|good/
 
-test.each(KINDS)('with %s and %s every outcome is the same everywhere', async (...kind) => {
+test.each(KINDS)('with %s and %s, every kind of credential gets the expected result on every port and path', async (...kind) => {
   const [algorithm, , flagsOf] = kind
   const key = makeSigningKey(algorithm)
   const [owner, other] = (await startCluster(2, { flags: await flagsOf(key) })) as [

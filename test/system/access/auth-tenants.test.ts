@@ -70,7 +70,7 @@ async function reached(nodes: readonly ClusterMember[], options: KnockOptions): 
   return [...said].join(' or ')
 }
 
-test('a request reaches the endpoint of the tenant that it names', async () => {
+test('a request is routed to the tenant selected by its header or host', async () => {
   const nodes = await tenants(settings())
   const endpoint = { 'x-piko-endpoint': 'orders' }
   const cases: readonly (readonly [Record<string, string>, string])[] = [
@@ -89,7 +89,7 @@ test('a request reaches the endpoint of the tenant that it names', async () => {
   }
 })
 
-test('with keys on the proxy port a token says, or proves, whose tenant it is', async () => {
+test("with proxy auth, a token must name the tenant or be signed with the tenant's key", async () => {
   const nodes = await tenants(settings({ withProxyAuth: true }))
   const endpoint = { 'x-piko-endpoint': 'orders' }
   const named = { ...endpoint, 'x-piko-tenant-id': 'acme' }
@@ -113,7 +113,7 @@ test('with keys on the proxy port a token says, or proves, whose tenant it is', 
   expect(await outcome(endpoint, acme)).toBe('invalid token')
 })
 
-test('a listener belongs to a tenant, and shows a token of its keys', async () => {
+test("a listener must name its tenant and present a token signed with that tenant's key", async () => {
   const [node] = (await startCluster(1, { yaml: settings() })) as [ClusterMember]
   const outcome = async (tenant: string | undefined, token: string | undefined) => {
     const { status, body } = await knock(node.addresses.upstream, {
@@ -136,7 +136,7 @@ test('a listener belongs to a tenant, and shows a token of its keys', async () =
   expect(await metricOf(node, 'piko_auth_refusals_total{port="upstream",reason="unknown')).toBe(3)
 })
 
-test('the status shows the tenants of endpoints, and no request can name a route key', async () => {
+test('the status API shows endpoints with their tenant, and a request cannot address a route key directly', async () => {
   const [owner, other] = await tenants(settings())
   const endpoints = { 'acme/orders': 1, 'globex/orders': 1 }
   expect(JSON.parse((await adminPage(owner, '/status/upstream/endpoints')).text)).toEqual(endpoints)
@@ -151,7 +151,7 @@ test('the status shows the tenants of endpoints, and no request can name a route
   expect(await reached([owner, other], { fields: slashed })).toBe('no available upstreams')
 })
 
-test('without namespaces all tenants share one set of names', async () => {
+test('with tenant namespaces disabled, all tenants share one endpoint namespace', async () => {
   const [node] = (await startCluster(1, { yaml: settings({ shared: true }) })) as [ClusterMember]
   await listen(node, { tenant: 'acme', key: acme })
   await node.log.logged('upstream connected')
@@ -167,7 +167,7 @@ async function onceShared(check: () => Promise<void>): Promise<void> {
   await (WORKERS === 1 ? check() : eventually(check))
 }
 
-test('a tenant keeps to its limits, and others do not feel them', async () => {
+test("a tenant's endpoint, connection and request limits are enforced without affecting other tenants", async () => {
   const limits = 'endpoints: 1, connections: 2, requests_in_flight: 1'
   const [node] = (await startCluster(1, { yaml: settings({ limits }) })) as [ClusterMember]
   let release: (() => void) | undefined
@@ -223,7 +223,7 @@ test('a tenant keeps to its limits, and others do not feel them', async () => {
   await expect.poll(async () => register('bills')).toBe('')
 })
 
-test('bytes of a tenant keep to their rate, and those of others do not wait', async () => {
+test("a tenant's bandwidth limit throttles its traffic without slowing other tenants", async () => {
   const limits = 'bytes_per_second: 400KB'
   const [node] = (await startCluster(1, { yaml: settings({ limits }) })) as [ClusterMember]
   const service = await HttpService.start(async (request, response) => {

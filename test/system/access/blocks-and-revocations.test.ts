@@ -21,7 +21,7 @@ async function threeNodes(flags: readonly string[] = []) {
   ]
 }
 
-test('a blocked endpoint is closed on all nodes within 2 s, and back after the block', async () => {
+test('a blocked endpoint returns 403 on other nodes and loses its tunnel, and works again once unblocked', async () => {
   const [first, second, third] = await threeNodes()
   await startServing(urlOf(third), () => new Response('ok'), { tunnels: 1 })
   const status = async () => (await ask(second)).status
@@ -53,7 +53,7 @@ test('a blocked endpoint is closed on all nodes within 2 s, and back after the b
   })
 })
 
-test('a revoked token is refused on all nodes, its tunnels end, a new one is valid', async () => {
+test('revoking a subject rejects its token cluster-wide and closes its tunnels, but a newer token works', async () => {
   const flags = ['--upstream.auth.ecdsa-public-key', key.verifier]
   const [first, , third] = await threeNodes(flags)
   const issuedAt = Math.floor(Date.now() / 1_000)
@@ -89,7 +89,7 @@ test('a revoked token is refused on all nodes, its tunnels end, a new one is val
   expect(await api.get('listRevocations')).toEqual({ revocations: [] })
 })
 
-test('nodes without a secret refuse what they cannot share', async () => {
+test('a revocation is rejected without cluster.secret or a jti or sub, as is a block for an unknown tenant', async () => {
   const [, second] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const refused = await new ApiClient(second).call('revokeTokens', { body: { jti: 'a' } })
   expect(refused).toMatchObject({

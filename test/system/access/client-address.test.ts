@@ -44,7 +44,7 @@ async function addressOf(node, at, headers) {
   return line['client-ip']
 }
 
-test('behind haproxy and nginx, rules, logs and lists have the client', async ({ skip }) => {
+test('behind HAProxy and nginx, access rules and logs use the real client IP', async ({ skip }) => {
   const obstacle = whyNot('haproxy') ?? whyNot('nginx')
   if (obstacle !== undefined) skip(obstacle)
   const trust = { trusted_proxies: ['127.0.0.8', '127.0.0.9'], trusted_hops: 2 }
@@ -81,7 +81,7 @@ test('behind haproxy and nginx, rules, logs and lists have the client', async ({
   }
 })
 
-test('the log of refused requests and the PROXY header for a service name the client', async () => {
+test('behind a trusted proxy, the rejected-request log and the PROXY protocol header carry the client IP', async () => {
   const node = await startServer(['--proxy.trusted-proxies=127.0.0.1'])
   await send(node.addresses.proxy, { headers: { ...named(`${ANN}:4711`), expect: 'a miracle' } })
   await node.log.entry('request refused', (line) => line['client-ip'] === ANN)
@@ -104,7 +104,8 @@ async function flood(ask) {
   expect(statuses).toContain(429)
 }
 
-test.each([1, 2])('%i processes: a flood of bad tokens bans its client alone', async (count) => {
+test.each([1, 2])('%i processes: a flood of invalid tokens through a trusted proxy bans only the offending ' +
+  'client IP', async (count) => {
   const limits = { flood_ban: '1h' }
   const proxy = { trusted_proxies: ['127.0.0.1'], limits, auth: { hmac_secret_key: KEY.verifier } }
   const yaml = JSON.stringify({ proxy })
@@ -132,7 +133,7 @@ test.each([1, 2])('%i processes: a flood of bad tokens bans its client alone', a
   expect([await ask(first, ANN), await ask(second, ANN)]).toEqual([502, 502])
 })
 
-test('the upstream port has its own proxies, and they change with a reload', async () => {
+test('the upstream port has its own trusted_proxies setting, which can be reloaded', async () => {
   const node = await startServer([], 'proxy: { trusted_proxies: [127.0.0.1] }')
   const { upstream } = node.addresses
   expect(await addressOf(node, upstream, named(ANN))).toBe('127.0.0.1')
@@ -142,7 +143,7 @@ test('the upstream port has its own proxies, and they change with a reload', asy
   expect(JSON.parse(String(body)).e1).toMatchObject([{ remote_addr: `${ANN}:0` }])
 })
 
-test("a listener at the proxy port has the address that that port's proxies name", async () => {
+test("a listener that connects through the proxy port gets its client IP from that port's trusted proxies", async () => {
   const upstream = {
     share_proxy_port: true,
     public_url: 'http://127.0.0.1',
@@ -161,7 +162,7 @@ test("a listener at the proxy port has the address that that port's proxies name
   expect(await addressOf(node, addresses.upstream, headers)).toBe('127.0.0.1')
 })
 
-test('tunnels count for the agent behind a proxy, until a reload exempts it', async ({ skip }) => {
+test("max_tunnels_per_address counts the agent's IP behind a proxy, until a reload exempts that IP", async ({ skip }) => {
   skip(WORKERS > 1, 'each worker counts for itself')
   const settings = { trusted_proxies: ['127.0.0.1'], limits: { max_tunnels_per_address: 1 } }
   const node = await startServer([], JSON.stringify({ upstream: settings }))
@@ -175,7 +176,7 @@ test('tunnels count for the agent behind a proxy, until a reload exempts it', as
   expect(await dial(node.addresses.upstream, named(ANN))).toBe(101)
 })
 
-test('failed enrollments and bad tokens count for the agent behind a proxy', async ({ skip }) => {
+test("failed enrollments and invalid tokens are rate-limited by the agent's IP behind a proxy", async ({ skip }) => {
   skip(WORKERS > 1, 'each worker counts for itself')
   const flags = ['--upstream.trusted-proxies=127.0.0.1', '--upstream.limits.flood-ban=1h']
   const node = await startEnrollingNode('n1', flags)
@@ -199,7 +200,7 @@ test('failed enrollments and bad tokens count for the agent behind a proxy', asy
   expect([await badToken(BOB), await enroll(BOB), await badToken(ANN)]).toEqual([429, 429, 401])
 })
 
-test('an address in doubt meets no networks, and a reload of the hops ends the doubt', async () => {
+test('a client IP that cannot be verified matches no CIDR range, until trusted_hops is reloaded', async () => {
   const access = [
     { endpoint: 'inside', allow: ['public'], networks: ['10.0.0.0/8'] },
     { endpoint: 'ann', allow: ['public'], networks: [ANN] },

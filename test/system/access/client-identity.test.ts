@@ -112,19 +112,19 @@ const POLICIES = [
   [['--proxy.trusted-proxies', '192.0.2.0/24'], 'replace'],
 ] as const
 
-test('the table names every field that is taken from clients', () => {
+test('forwarded-fields.md lists every identity header that is stripped from client requests', () => {
   const named = new Set(rows.map(({ name }) => name.toLowerCase()))
   expect(IDENTITY_FIELDS.filter((name) => !named.has(name))).toEqual([])
   expect(rows.length).toBeGreaterThan(50)
 })
 
-test.each(POLICIES)('the table of fields holds with %j: %s', async (flags, policy) => {
+test.each(POLICIES)('forwarded-fields.md matches the behaviour with the flags %j (column: %s)', async (flags, policy) => {
   const node = await startServer(flags)
   await startAgent(node.addresses.upstream, await startFieldService())
   expect(await mismatches(node.addresses.proxy, policy)).toEqual([])
 })
 
-test('the table of fields holds for requests through another node', async () => {
+test('forwarded-fields.md matches the behaviour for relayed requests', async () => {
   const [owner, edge] = await startCluster(2)
   if (owner === undefined || edge === undefined) throw new Error('two nodes')
   await startAgent(owner.addresses.upstream, await startFieldService())
@@ -132,7 +132,7 @@ test('the table of fields holds for requests through another node', async () => 
   expect(await mismatches(edge.addresses.proxy, 'replace')).toEqual([])
 })
 
-test('the table of fields holds for an SDK listener', async () => {
+test('forwarded-fields.md matches the behaviour for an SDK listener', async () => {
   const node = await startServer()
   const server = createServer((request, response) => {
     response.end(JSON.stringify(request.rawHeaders))
@@ -142,7 +142,7 @@ test('the table of fields holds for an SDK listener', async () => {
   expect(await mismatches(node.addresses.proxy, 'replace')).toEqual([])
 })
 
-test('a request for h2c goes on without it, as do its settings', async () => {
+test('an h2c upgrade and its HTTP2-Settings header are stripped before the request is forwarded', async () => {
   const node = await startServer()
   await startAgent(node.addresses.upstream, await startFieldService())
   for (const asked of ['h2c', 'H2C', 'h2c-14, h2c']) {
@@ -157,7 +157,7 @@ test('a request for h2c goes on without it, as do its settings', async () => {
   expect([seen.get('upgrade'), seen.get('http2-settings')]).toEqual(['chat', undefined])
 })
 
-test("an Authorization that repeats Piko's token reaches no service", async () => {
+test('an Authorization header that duplicates the Piko token is not forwarded to the service', async () => {
   const node = await startServer()
   await startAgent(node.addresses.upstream, await startFieldService())
   for (const upgrade of ['', UPGRADE]) {

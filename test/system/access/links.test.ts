@@ -43,7 +43,7 @@ async function startScene(ofProxy = {}, others = {}) {
   return { node, proxy: node.addresses.proxy, seen }
 }
 
-test('links: each visit gets a session, and the service gets none of it', async () => {
+test('share links: opening a link sets a session cookie, and the service sees neither token nor cookie', async () => {
   const { proxy, seen } = await startScene()
   const token = await linkToken(key, HOST, { sub: 'ann' })
   const path = `/a?b=1&piko-link=${token}&c=%20`
@@ -69,7 +69,7 @@ test('links: each visit gets a session, and the service gets none of it', async 
   expect(JSON.stringify(seen)).not.toContain(token)
 })
 
-test('links: the redirect stays on the host', async () => {
+test('share links: the redirect never leaves the host', async () => {
   const { proxy } = await startScene()
   const token = await linkToken(key, HOST)
   const paths = ['//a.test/?', '/\\a.test?', '/\\/\\a.test?', '/.//a.test?', '/%2fa.test?', '/a&']
@@ -81,7 +81,7 @@ test('links: the redirect stays on the host', async () => {
   expect(twice.headers.location).toBe('/?a')
 })
 
-test('links: no other token opens anything from a URL or a cookie', async () => {
+test('share links: only a valid link token is accepted in the URL or the cookie', async () => {
   const { proxy, seen } = await startScene({ limits: { flood_ban: '0' } })
   const good = await linkToken(key, HOST)
   const [name] = (await openLink(proxy, HOST, good)).cookie.split('=')
@@ -115,7 +115,7 @@ test('links: no other token opens anything from a URL or a cookie', async () => 
   expect(seen).toEqual([])
 })
 
-test('links: no port takes one as a bearer token', async () => {
+test('share links: no port accepts a link token as a bearer token', async () => {
   const yaml = JSON.stringify({ proxy: { auth, links: true }, upstream: { auth }, admin: { auth } })
   const { proxy, upstream, admin } = (await startServer([], yaml)).addresses
   const headers = { host: HOST, authorization: `Bearer ${await linkToken(key, HOST)}` }
@@ -136,7 +136,8 @@ test('links: no port takes one as a bearer token', async () => {
   }
 })
 
-test.each([true, false])('links %s: the token reaches no log, page or service', async (links) => {
+test.each([true, false])('share links (enabled: %s): the token never appears in logs, error pages or requests to ' +
+  'the service', async (links) => {
   const { node, proxy, seen } = await startScene({ links })
   const host = 'www.piko.test'
   const good = await linkToken(key, host)
@@ -170,7 +171,7 @@ test.each([true, false])('links %s: the token reaches no log, page or service', 
   for (const token of [good, ended]) expect(everything).not.toContain(token.split('.')[2])
 })
 
-test('links: a session needs the setting, and one that has ended keeps nobody out', async () => {
+test('share links: a session requires proxy.links, and an invalid session cookie does not block other access', async () => {
   const [on, off] = [await startScene(), await startScene({ links: false })]
   const session = await openLink(on.proxy, HOST, await linkToken(key, HOST))
   expect((await visit(off.proxy, HOST, '/', session)).status).toBe(401)
@@ -185,7 +186,7 @@ test('links: a session needs the setting, and one that has ended keeps nobody ou
   expect(checked.stdout + checked.stderr).toContain('links: missing keys')
 })
 
-test('links: the longest token fits into a cookie, and a longer one is refused', async () => {
+test('share links: the longest allowed token fits in a cookie, and a longer one is rejected', async () => {
   const { proxy } = await startScene()
   const tokenOf = async (length) => {
     for (let size = 2_700; ; size++) {
@@ -199,7 +200,7 @@ test('links: the longest token fits into a cookie, and a longer one is refused',
   expect((await visit(proxy, HOST, `/?piko-link=${longer}`)).status).toBe(403)
 })
 
-test('links: a flood of bad ones is banned as other bad tokens are', async () => {
+test('share links: a flood of invalid links bans the client, like a flood of invalid tokens', async () => {
   const { proxy } = await startScene({ trusted_proxies: ['127.0.0.1'] })
   const session = await connectHttp2(proxy)
   const ofPage = { 'sec-fetch-mode': 'navigate', 'sec-fetch-site': 'none' }
@@ -208,7 +209,7 @@ test('links: a flood of bad ones is banned as other bad tokens are', async () =>
   await expect.poll(async () => Promise.all(Array.from({ length: 150 }, ask))).toContain(429)
 })
 
-test("links: a tenant's keys sign for its own hosts, and an issuer's for none", async () => {
+test("share links: a tenant's key can sign links for the tenant's hosts only, and an issuer's key for none", async () => {
   const [ofTenant, ofIssuer] = [makeSigningKey('HS256'), makeSigningKey('ES256')]
   const keys = await KeyServer.start()
   keys.serve({ a: ofIssuer })
@@ -235,7 +236,7 @@ test("links: a tenant's keys sign for its own hosts, and an issuer's for none", 
   expect(await statusOf(ofIssuer, HOST, claims)).toBe(401)
 })
 
-test('links: a key that is removed ends the session and its WebSocket', async () => {
+test('share links: removing the signing key invalidates the session and closes its WebSocket', async () => {
   const [old, next] = [makeSigningKey('ES256'), makeSigningKey('ES256')]
   const file = settingsFile(old.verifier)
   const { proxy } = await startScene({ auth: { ecdsa_public_key_file: file } })
@@ -248,7 +249,7 @@ test('links: a key that is removed ends the session and its WebSocket', async ()
   expect((await visit(proxy, HOST, '/', session)).status).toBe(401)
 })
 
-test('links: each endpoint of a host with paths has its own session', async () => {
+test('share links: endpoints at different paths of one host have separate sessions', async () => {
   const host = 'app.test'
   const hosts = [
     { host, path: '/api', endpoint: 'api', strip_path: true },
@@ -270,7 +271,7 @@ test('links: each endpoint of a host with paths has its own session', async () =
   ])
 })
 
-test('links: token create prints one, and token inspect and access explain know it', async () => {
+test('share links: token create prints a link, which token inspect and access explain accept', async () => {
   const { node, proxy } = await startScene()
   const create = async (flags) => runPiko(`token create --key ${key.verifier} ${flags}`)
   const link = (await create(`--connect shop --link https://${HOST}/a?b=%2B#c`)).stdout.trim()
@@ -302,7 +303,7 @@ test('links: token create prints one, and token inspect and access explain know 
   }
 })
 
-test('links: below a path, it opens that endpoint, and not beside a public one', async () => {
+test('share links: a link under a path opens only that endpoint, and is denied next to a public one without share_origin', async () => {
   const other = 'other.piko.test'
   const hosts = [HOST, other].flatMap((host) => [
     { host, path: '/api', endpoint: 'api', strip_path: true },

@@ -32,7 +32,7 @@ test.each([
   ['/', '', '/.well-known/openid-configuration'],
   ['/a/b/', '/a/b', '/.well-known/oauth-authorization-server/a/b'],
   ['/a', '/a/', '/.well-known/openid-configuration/a'],
-])('the issuer %j is found as %j, by %s', async (path, written, metadataPath) => {
+])('an issuer with the path %j, configured as %j, is discovered at %s', async (path, written, metadataPath) => {
   const { provider, scene, visitor, startNode, withToken } = await start({ path })
   provider.metadataPath = metadataPath
   const issuer = provider.origin + written
@@ -54,7 +54,7 @@ test.each([
   expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])
 })
 
-test('metadata of another issuer is refused; only the log has its address', async () => {
+test('metadata with a mismatched issuer is rejected, and the issuer URL appears only in the log', async () => {
   const { provider, scene, visitor, startNode } = await start(ENTRA)
   provider.metadataPath = '/common/v2.0/.well-known/openid-configuration'
   provider.metadata.issuer = `${provider.origin}/{tenantid}/v2.0`
@@ -73,7 +73,7 @@ test('metadata of another issuer is refused; only the log has its address', asyn
   }
 })
 
-test('a wrong ID token is refused, with what was expected and found', async () => {
+test('an invalid ID token is rejected, and the error shows the expected and actual values', async () => {
   const { provider, scene, startNode, callback } = await start()
   const node = await startNode()
   const cases = [
@@ -100,7 +100,7 @@ test('a wrong ID token is refused, with what was expected and found', async () =
   )
 })
 
-test('userinfo that refuses the token adds nothing, and one that fails is an outage', async () => {
+test('a 401 from the userinfo endpoint adds no claims, and a 500 fails the login with 503', async () => {
   const { provider, scene, visitor, startNode, callback } = await start()
   const node = await startNode()
   provider.habits = { path: '', userinfo: () => 500 }
@@ -110,7 +110,7 @@ test('userinfo that refuses the token adds nothing, and one that fails is an out
   expect((await node.log.entry('login lacks claims')).reason).toContain('status 401')
 })
 
-test('auth.leeway holds for ID tokens and access tokens; ID tokens get at least 30 s', async () => {
+test('auth.leeway applies to ID tokens and access tokens, with a minimum of 30 s for ID tokens', async () => {
   const { provider, scene, startNode, callback, withToken } = await start()
   const statusesAt = async (aheadS: number) => {
     provider.aheadS = aheadS
@@ -129,7 +129,7 @@ test('auth.leeway holds for ID tokens and access tokens; ID tokens get at least 
   expect(await statusesAt(450)).toEqual([502, 302, 401])
 })
 
-test('after a logout the provider must have asked, whatever its clock says', async () => {
+test('after a logout, the IdP must reauthenticate the user, regardless of its clock skew', async () => {
   const { provider, scene, visitor, startNode, callback } = await start()
   await startNode({ flags: ['--proxy.auth.leeway=10m'] })
   const wiki = scene.url('wiki')
@@ -146,7 +146,7 @@ test('after a logout the provider must have asked, whatever its clock says', asy
   expect((await visitor.logIn(wiki, 'alice')).status).toBe(200)
 })
 
-test('a provider that knows no auth_time locks nobody out after a logout', async () => {
+test('an IdP that does not support auth_time can still log users in after a logout', async () => {
   const { provider, scene, visitor, startNode } = await start({
     path: '',
     idToken: () => ({ auth_time: undefined }),
@@ -158,7 +158,7 @@ test('a provider that knows no auth_time locks nobody out after a logout', async
   await node.log.logged('login not checked')
 })
 
-test('a revoked user is asked again, also in a browser without the revoked cookie', async () => {
+test('a revoked user must reauthenticate at the IdP, even in a browser without the revoked cookie', async () => {
   const { provider, scene, visitor, startNode, callback } = await start()
   const node = await startNode()
   await new ApiClient(node).call('revokeTokens', { body: { sub: provider.subjectOf('alice') } })

@@ -43,7 +43,7 @@ async function start(heading: string, habits: Habits, more = {}) {
   return { provider, scene, node, logIn, call, clientId: login.client_id }
 }
 
-test('Entra: roles admit, users have names, and addresses count for nothing', async () => {
+test('Entra: app roles grant access, the username is forwarded, and the email claim is ignored', async () => {
   const { provider, logIn, call, clientId } = await start('Microsoft Entra ID', ENTRA)
   const alice = [200, 'alice@example.com', undefined, 'ops,staff']
   expect(await logIn('grafana', 'alice')).toEqual(alice)
@@ -59,7 +59,7 @@ test('Entra: roles admit, users have names, and addresses count for nothing', as
   }
 })
 
-test('Entra: 200 groups fit; with more only roles admit, and the log says why', async () => {
+test('Entra: up to 200 groups work; beyond that only roles grant access, and the log explains why', async () => {
   const { provider, node, logIn } = await start('Microsoft Entra ID', ENTRA, { trust_email: true })
   const groups = [...Array.from({ length: 199 }, () => randomUUID()), 'staff']
   const upn = 'carol@example.com'
@@ -72,7 +72,7 @@ test('Entra: 200 groups fit; with more only roles admit, and the log says why', 
   expect(provider.asked).not.toContain('/getMemberObjects')
 })
 
-test('Entra: a revocation by name ends sessions and tokens, whose subjects differ', async () => {
+test('Entra: revoking a username invalidates both sessions and access tokens, although their sub claims differ', async () => {
   const { provider, scene, node, call, clientId } = await start('Microsoft Entra ID', ENTRA)
   const visitor = new Visitor(scene)
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
@@ -83,7 +83,7 @@ test('Entra: a revocation by name ends sessions and tokens, whose subjects diffe
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
 })
 
-test('AD FS: groups admit, also a single one, though userinfo refuses the token', async () => {
+test('AD FS: groups grant access, including a single group, although userinfo rejects the token', async () => {
   const { provider, logIn } = await start('AD FS', AD_FS)
   provider.users.carol = { upn: 'carol@example.com' }
   expect(await logIn('grafana', 'alice')).toEqual([
@@ -99,7 +99,7 @@ test('AD FS: groups admit, also a single one, though userinfo refuses the token'
   expect(provider.asked).toContain('/userinfo')
 })
 
-test('AD FS: unique_name names a user, and upn can be the address', async () => {
+test('AD FS: unique_name can be used as the username, and upn as the email address', async () => {
   const more = { name_claim: 'unique_name', email_claim: 'upn', trust_email: true }
   const { logIn } = await start('AD FS', AD_FS, more)
   expect(await logIn('wiki', 'bob')).toEqual([
@@ -110,12 +110,12 @@ test('AD FS: unique_name names a user, and upn can be the address', async () => 
   ])
 })
 
-test('AD FS: without allatclaims there are no groups, as userinfo has only sub', async () => {
+test('AD FS: without the allatclaims scope the user has no groups, because userinfo returns only sub', async () => {
   const { logIn } = await start('AD FS', AD_FS, { scopes: ['openid'] })
   expect(await logIn('wiki', 'bob')).toEqual([403])
 })
 
-test('AD FS: access tokens have an issuer of their own, which ID tokens lack', async () => {
+test('AD FS: access tokens must carry the access token issuer, not the ID token issuer', async () => {
   const { provider, scene, call } = await start('AD FS', AD_FS)
   const token = async (more = {}) => provider.accessToken('alice', scene.url('www', '/mcp'), more)
   expect(await call(token())).toEqual([200, 'alice@example.com', undefined, 'ops,staff'])

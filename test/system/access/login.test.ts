@@ -31,7 +31,7 @@ function later(ms: number): void {
 
 const POST = { method: 'POST' }
 
-test('login: the service learns the user, and never sees a cookie of Piko’s', async () => {
+test("login: the service gets the user's identity headers, but never Piko's cookies", async () => {
   const { scene, node, visitor, seen } = await start()
   const url = scene.url('grafana', '/d/1?x=%20y')
   expect((await visitor.ask(url, { accept: 'text/html' })).status).toBe(401)
@@ -51,7 +51,7 @@ test('login: the service learns the user, and never sees a cookie of Piko’s', 
   expect((await adminPage(node, '/api/v1/config')).text).not.toContain(CLIENT_SECRET)
 })
 
-test('login: a session is for one host and endpoint, and no other value is one', async () => {
+test('login: a session is bound to one host and endpoint, and is not interchangeable with a ticket or state', async () => {
   const { scene, visitor, seen } = await start()
   const wiki = scene.url('wiki')
   const callback = await visitor.callbackUrl(wiki, 'alice')
@@ -81,7 +81,7 @@ test('login: a session is for one host and endpoint, and no other value is one',
   expect(seen).toEqual([])
 })
 
-test('login: it begins at hosts of the settings only, and returns to no other origin', async () => {
+test('login: starts only on configured hosts, and never redirects back to another origin', async () => {
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki')
   for (const headers of [{ host: 'wiki.other.example' }, { 'x-piko-endpoint': 'grafana' }]) {
@@ -100,7 +100,7 @@ test('login: it begins at hosts of the settings only, and returns to no other or
   expect(visitor.cookieFor(wiki).split('; ')).toHaveLength(1)
 })
 
-test('login: /_piko/login returns to a path of its own site only', async () => {
+test('login: the return parameter of /_piko/login can only redirect within the same site', async () => {
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki')
   for (const [path, back] of [
@@ -115,7 +115,7 @@ test('login: /_piko/login returns to a path of its own site only', async () => {
   }
 })
 
-test('login: a hand-off serves only the browser that began, and a code only once', async () => {
+test('login: a hand-off ticket works only in the browser that started the login, and a code works only once', async () => {
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki', '/')
   const callback = await visitor.callbackUrl(wiki, 'alice')
@@ -128,7 +128,7 @@ test('login: a hand-off serves only the browser that began, and a code only once
   expect((await visitor.ask(callback)).text).toContain('invalid_grant')
 })
 
-test('login: the code of another attempt is refused, also where PKCE lets it pass', async () => {
+test('login: an authorization code from another login attempt is rejected, even if the IdP ignores PKCE', async () => {
   const { scene, visitor: thief } = await start()
   const stolen = new URL((await new Visitor(scene).ask(scene.url('wiki'))).next)
   const own = new URL((await thief.ask(scene.url('wiki'))).next).searchParams
@@ -139,7 +139,7 @@ test('login: the code of another attempt is refused, also where PKCE lets it pas
   expect([status, next]).toEqual([502, ''])
 })
 
-test.skipIf(WORKERS > 1)('login: hand-offs, attempts and sessions end in time', async () => {
+test.skipIf(WORKERS > 1)('login: hand-off tickets, login attempts and sessions expire', async () => {
   const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
   const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')
   const [handOff, callback] = [
@@ -163,7 +163,7 @@ test.skipIf(WORKERS > 1)('login: hand-offs, attempts and sessions end in time', 
   expect((await visitor.ask(wiki, {})).status).toBe(401)
 })
 
-test('login: no service sets a cookie of Piko’s, also none without rules', async () => {
+test("login: a service cannot set Piko's session cookie, even on an endpoint without access rules", async () => {
   const { scene, visitor } = await start()
   const query = '/?Set-Cookie=__Host-piko-proxy-session%3Dx&Set-Cookie=own%3D1'
   await visitor.logIn(scene.url('wiki'), 'bob')
@@ -172,7 +172,7 @@ test('login: no service sets a cookie of Piko’s, also none without rules', asy
   }
 })
 
-test('login: other origins cannot act with a session, and a revocation ends it', async () => {
+test('login: cross-origin requests cannot use a session, and a revocation invalidates the session', async () => {
   const { scene, node, visitor } = await start()
   const [wiki, sibling] = [scene.url('wiki'), scene.url('www')]
   await visitor.logIn(wiki, 'bob')
@@ -199,7 +199,7 @@ test('login: other origins cannot act with a session, and a revocation ends it',
   expect((await visitor.ask(wiki)).next).toContain('prompt=login')
 })
 
-test('login: a response that brings the cookie back does not undo a logout', async () => {
+test('login: an old session cookie that is set again after logout does not restore the session', async () => {
   const { scene, visitor } = await start()
   const wiki = scene.url('wiki')
   await visitor.logIn(wiki, 'bob')
@@ -210,7 +210,7 @@ test('login: a response that brings the cookie back does not undo a logout', asy
   expect((await visitor.logIn(wiki, 'alice')).text).toContain('Hello alice')
 })
 
-test('login: 200 groups fit, and an address that is not verified counts for nothing', async () => {
+test('login: a user with 200 groups can log in, and an unverified email matches no rule', async () => {
   const access = [
     { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
     { endpoint: 'wiki', allow: ['login'], claims: { email: ['alice@example.com'] } },
@@ -226,7 +226,7 @@ test('login: 200 groups fit, and an address that is not verified counts for noth
   expect((await new Visitor(scene).logIn(scene.url('wiki'), 'alice')).status).toBe(200)
 })
 
-test('login: a rule that names a new claim asks for one login, then decides', async () => {
+test('login: a rule that requires a new claim forces one new login, and then allows or denies', async () => {
   const { scene, visitor: alice } = await start()
   const [bob, wiki] = [new Visitor(scene), scene.url('wiki')]
   scene.provider.users.alice.team = 'red'
@@ -238,7 +238,7 @@ test('login: a rule that names a new claim asks for one login, then decides', as
   expect((await bob.logIn(wiki, 'bob')).status).toBe(403)
 })
 
-test('login: a session that is used outlives the replacement of cluster.secret', async () => {
+test('login: an active session survives a rotation of cluster.secret', async () => {
   const { scene, visitor } = await start()
   const [wiki, secret] = [scene.url('wiki'), `${CLUSTER_SECRET}, the next`]
   await visitor.logIn(wiki, 'bob')
@@ -250,7 +250,7 @@ test('login: a session that is used outlives the replacement of cluster.secret',
   expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
 })
 
-test('login: no listener gets the TLS connections of the callback host', async () => {
+test('login: TLS passthrough never routes the login callback host to a listener', async () => {
   const { scene, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
   const { cert, key } = new TestAuthority().issue()
   const files = { cert: readFileSync(cert), key: readFileSync(key) }
@@ -267,7 +267,7 @@ test('login: no listener gets the TLS connections of the callback host', async (
   expect(served).toEqual([true, false])
 })
 
-test('login: with the provider down, only new logins fail, and not for good', async () => {
+test('login: while the IdP is down, existing sessions work and only new logins fail, until it recovers', async () => {
   const { scene, visitor } = await start()
   const [wiki, stranger] = [scene.url('wiki'), new Visitor(scene)]
   expect(scene.provider.asked).toEqual([])
@@ -285,7 +285,7 @@ test('login: with the provider down, only new logins fail, and not for good', as
   await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(302)
 })
 
-test.skipIf(WORKERS > 1)('login: the codes of one client keep no other out', async () => {
+test.skipIf(WORKERS > 1)("login: one client's flood of forged authorization codes does not block other clients", async () => {
   const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
   const wiki = scene.url('wiki')
   const own = await visitor.callbackUrl(wiki, 'alice')
@@ -301,7 +301,7 @@ test.skipIf(WORKERS > 1)('login: the codes of one client keep no other out', asy
   await Promise.all(flood)
 })
 
-test('login: the words of the provider remain text, and a wrong secret is named', async () => {
+test('login: IdP error messages are HTML-escaped, and a wrong client secret is logged as invalid_client', async () => {
   const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
   const denied = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))
   expect([denied.status, denied.text.includes('<b>')]).toEqual([403, false])
@@ -312,7 +312,7 @@ test('login: the words of the provider remain text, and a wrong secret is named'
   expect(refused.text).not.toContain('not the right one')
 })
 
-test('admin.login: claims decide who reads and writes; the port is closed to others', async () => {
+test('admin.login: claims grant read or write access, and everyone else is denied', async () => {
   const scene = await LoginScene.start()
   const node = await scene.startNode({ admin: { login: scene.adminLogin } })
   const url = scene.adminUrl
@@ -354,6 +354,6 @@ test.each([
   ['--proxy.login.client-id=piko', 'missing issuer'],
   [ADMIN, 'missing url'],
   [`${ADMIN} --admin.login.url=https://example.com`, 'missing read or write'],
-])('login: %s is refused: %s', (flags, text) => {
+])('login: the flags %s are rejected with "%s"', (flags, text) => {
   expect(() => loadConfig(serverConfig, { argv: flags.split(' ') })).toThrow(text)
 })

@@ -125,7 +125,7 @@ function fetchThrough(nodes: readonly RunningServer[]) {
   }
 }
 
-test('the MCP client logs in by the URL alone, and makes 20 calls to two replicas', async () => {
+test('an MCP client given only the URL completes the OAuth flow, and its calls reach both replicas', async () => {
   const provider = await startProvider()
   const yaml = settingsOf(provider, [{ ...RULE, claims: { groups: ['ops'] } }])
   const nodes = await startCluster(2, { yaml })
@@ -187,7 +187,7 @@ test.each([
   ['1.x', '/sse', OlderClient, OlderSseTransport],
   ['1.x', '/sse?team=a', OlderClient, OlderSseTransport],
   ['2.x', '/sse?team=a', Client, SSEClientTransport],
-])('SDK %s calls an SSE server at %s, and renews its token', async (sdk, path, Mcp, Transport) => {
+])('an MCP SDK %s client calls an SSE server at %s, and logs in again when its token is rejected', async (sdk, path, Mcp, Transport) => {
   const provider = await startProvider()
   const node = await startServer([], settingsOf(provider, [RULE]))
   await startAgent(node.addresses.upstream, await startSseServer(), { endpointId: 'tools' })
@@ -215,7 +215,7 @@ test.each([
   expect(await who()).toBe('alice')
 })
 
-test("a stream's token opens its messages, and a token with a query only that query", async () => {
+test('a token for an SSE stream also covers its message URL, and an audience with a query matches only that query', async () => {
   const rules = [
     { ...RULE, path: '/own/sse' },
     { ...RULE, path: '/closed/messages' },
@@ -266,7 +266,7 @@ test("a stream's token opens its messages, and a token with a query only that qu
   expect(await Promise.all(outcomes)).toEqual(cases)
 })
 
-test('the metadata that a refusal names is that of the URL with its query', async () => {
+test("the resource_metadata URL in a 401 challenge includes the request's query string", async () => {
   const { node } = await startGuarded([{ ...RULE, scopes: undefined }])
   const challenge = async (path, method = 'GET') =>
     (await ask(node, path, undefined, { method })).headers['www-authenticate']
@@ -280,7 +280,7 @@ test('the metadata that a refusal names is that of the URL with its query', asyn
   expect(await challenge('/messages?sessionId=1', 'POST')).toBe('Bearer realm="piko"')
 })
 
-test('metadata and refusals say where to log in, to pages of any origin', async () => {
+test('resource metadata and auth challenges point to the authorization server, and allow any CORS origin', async () => {
   const rules = [
     { ...RULE, path: '/admin', scopes: ['call', 'admin'] },
     { endpoint: 'tools', path: '/closed', allow: [] },
@@ -331,7 +331,7 @@ test('metadata and refusals say where to log in, to pages of any origin', async 
   expect(seen).toEqual([])
 })
 
-test('only access tokens for this URL pass, and the service gets a name for them', async () => {
+test('only access tokens whose audience is this URL are accepted, and the service gets identity headers instead', async () => {
   const rule = { ...RULE, audiences: ['api://tools'] }
   const { node, seen, sign } = await startGuarded([{ ...RULE, path: '/admin' }, rule])
   const plain = { typ: 'JWT' }
@@ -380,7 +380,7 @@ test('only access tokens for this URL pass, and the service gets a name for them
   expect(revoked.headers['www-authenticate']).toContain('error="invalid_token"')
 })
 
-test("a host that is not the endpoint's gives no audience and no metadata", async () => {
+test('a host that does not belong to the endpoint is not a valid audience, and serves no metadata', async () => {
   const { node, seen, sign } = await startGuarded([RULE])
   for (const host of ['tools.elsewhere.test', 'other.piko.test']) {
     const named = { host, 'x-piko-endpoint': 'tools' }
@@ -392,7 +392,7 @@ test("a host that is not the endpoint's gives no audience and no metadata", asyn
   expect(seen).toEqual([])
 })
 
-test("without the provider's keys its tokens get a 503, and other callers go on", async () => {
+test("while the IdP's keys are unavailable, its tokens get 503 and other tokens still work", async () => {
   const own = makeSigningKey('HS256')
   const options = { more: { auth: { hmac_secret_key: own.verifier } }, isDown: true }
   const rules = [{ ...RULE, allow: ['oauth', 'token'] }]
@@ -407,7 +407,7 @@ test("without the provider's keys its tokens get a 503, and other callers go on"
   await expect.poll(async () => (await ask(node, '/mcp', token)).status).toBe(200)
 })
 
-test('the keys of a provider with its own authority load with proxy.login.tls', async () => {
+test('the keys of an IdP with a private CA are loaded using proxy.login.tls', async () => {
   const authority = new TestAuthority()
   const server = createServer(readCertificate(authority.issue()), (_request, response) => {
     response.end(JSON.stringify({ issuer, jwks_uri: `${issuer}/keys`, keys: [publicJwk(key)] }))
@@ -420,12 +420,12 @@ test('the keys of a provider with its own authority load with proxy.login.tls', 
   expect((await ask(node, '/mcp', await sign({ iss: issuer }))).status).toBe(200)
 })
 
-test('a rule that allows oauth needs a provider', async () => {
+test('an access rule that allows oauth requires proxy.login.issuer', async () => {
   const yaml = JSON.stringify({ proxy: { access: [RULE] } })
   await expect(startServer([], yaml)).rejects.toThrow('which needs proxy.login.issuer')
 })
 
-test('an address that is not verified gets a 403, whose challenge names no error', async () => {
+test('an unverified email gets a 403 whose challenge has no error code', async () => {
   const { node, sign } = await startGuarded([{ ...RULE, claims: { email: '*@example.com' } }])
   const email = 'ann@example.com'
   expect((await ask(node, '/mcp', await sign({ email, email_verified: true }))).status).toBe(200)
@@ -433,7 +433,7 @@ test('an address that is not verified gets a 403, whose challenge names no error
   expect(`${status} ${headers['www-authenticate']}`).toMatch(/^403 Bearer scope="call", resource_/)
 })
 
-test('below a path of a host, the resource and its metadata have the prefix', async () => {
+test('for an endpoint under a path prefix, the resource URL and its metadata URL include the prefix', async () => {
   const hosts = [
     { host: HOST, path: '/a', endpoint: 'tools', strip_path: true },
     { host: HOST, endpoint: 'web' },

@@ -70,7 +70,7 @@ const PROOF = { way: 'forward' }
 
 // The filters of these tests live in this process.
 describe.runIf(WORKERS === 1)('request filters', () => {
-  test('a local reply has its status, fields and body in both protocols', async () => {
+  test("a filter's local reply is sent with its status, headers and body over HTTP/1.1 and HTTP/2", async () => {
     const behind = vi.fn<() => Verdict>()
     const node = await filteredNode([{}, { request: () => REDIRECT }, { request: behind }])
     const service = await serve(node)
@@ -87,7 +87,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(await metricOf(node, ERRORS)).toBe(0)
   })
 
-  test('a local 204 has no length, and the connection serves the next request', async () => {
+  test('a local 204 reply has no Content-Length, and the connection can be reused', async () => {
     const node = await filteredNode([{ request: () => localReply(204, { 'X-A': 'b' }) }])
     const client = await dialPort(node.addresses.proxy)
     client.send(`${GET}\r\n${GET}\r\n`)
@@ -99,7 +99,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(response).toMatchObject({ status: 204, headers: { 'x-a': 'b' } })
   })
 
-  test('upgrades and TCP connections get the reply as well', async () => {
+  test("upgrades and TCP connections also get a filter's local reply", async () => {
     const node = await filteredNode([{ request: () => localReply(451, {}, 'not here') }])
     const client = await dialPort(node.addresses.proxy)
     client.send(UPGRADE)
@@ -107,7 +107,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(await new TcpRouteClient(node).refused()).toEqual({ status: 451, body: 'not here' })
   })
 
-  test('a method that waits passes the request on, replies, or fails with a 500', async () => {
+  test('an async auth method can allow the request, reply locally, or fail with a 500', async () => {
     const behind = vi.fn<() => Verdict>()
     const { node, asked } = await waitingNode([{ request: behind }])
     await serve(node)
@@ -123,7 +123,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(await ask(async () => Promise.reject(new Error('the directory is down')))).toBe(500)
   })
 
-  test('a block that comes while a method waits refuses the request', async () => {
+  test('a request is denied if its endpoint is blocked while an async auth method is pending', async () => {
     const { node, asked } = await waitingNode([])
     await serve(node)
     const response = send(node.addresses.proxy)
@@ -133,7 +133,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect((await response).status).toBe(403)
   })
 
-  test('a client that leaves while a method waits gives its quota back', async () => {
+  test('a client that disconnects while an async auth method is pending releases its tenant quota', async () => {
     const key = makeSigningKey('HS256')
     const tenant = {
       id: 'acme',
@@ -165,7 +165,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(service.requests).toHaveLength(1)
   })
 
-  test('a TLS connection gets an alert as the reply of a filter', async () => {
+  test("a filter's local reply to a TLS passthrough connection is sent as a TLS alert", async () => {
     const request = vi.fn<() => Verdict>()
     const node = await filteredNode([{ request }])
     const service = await rawService()
@@ -184,7 +184,7 @@ describe.runIf(WORKERS === 1)('request filters', () => {
     expect(await (await service.connection()).bytes(2)).toEqual(Buffer.of(22, 3))
   })
 
-  test('hooks change the head of a response in their order, also that of an upgrade', async () => {
+  test('response hooks modify the response headers in order, including those of an upgrade', async () => {
     const hook = (name: string): RequestFilter => ({
       response: (fields, status, { clientAddress }) => [
         ...fields,

@@ -40,7 +40,7 @@ async function open({ port }: HostPort, token: string, path = '/'): Promise<WebS
   return socket.on('error', () => {})
 }
 
-test('piko admin revoke ends and counts the connections on all nodes and workers', async () => {
+test("piko admin revoke closes and counts the subject's connections on all nodes and workers", async () => {
   const echo = await startEcho()
   const pool = await startNodeProcess('n1', [...FLAGS, '--workers=2'])
   const single = await startMember('n2', [...FLAGS, '--cluster.join', formatHostPort(pool.gossip)])
@@ -85,7 +85,7 @@ test('piko admin revoke ends and counts the connections on all nodes and workers
 test.each([
   ['revokeTokens', { body: { sub: 'eve' } }, '401: revoked token', 'unauthorized'],
   ['blockEndpoint', { params: { id: ENDPOINT } }, /^403: [^;]*blocked[^;]*$/, 'rejected'],
-])('a forward names the cause after %s', async (operation, call, reason, code) => {
+])('piko forward logs why its dial was rejected after %s', async (operation, call, reason, code) => {
   const node = await startServer(KEYED)
   await new ApiClient(node).get(operation, call)
   const flags = ['--connect.token', await signToken(key, { sub: 'eve' })]
@@ -95,7 +95,7 @@ test.each([
   expect(logged).toMatchObject({ reason: expect.stringMatching(reason), code })
 })
 
-test('a revocation outlasts the leeway of the tokens', async () => {
+test("a revocation's expiry is extended by the token leeway", async () => {
   const api = new ApiClient(await startServer([...KEYED, '--proxy.auth.leeway', '1m']))
   await api.get('revokeTokens', { body: { sub: 'eve', expires_at: '2099-01-01T00:00:00Z' } })
   expect(await api.get('listRevocations')).toMatchObject({

@@ -15,7 +15,7 @@ const other = makeSigningKey('ES256')
 
 const urlOf = ({ addresses }: ClusterMember) => `http://127.0.0.1:${addresses.upstream.port}`
 
-test('a tenant made on one node is served by all until it is deleted', async () => {
+test('a tenant created on one node is served by every node until it is deleted', async () => {
   const [first, second] = (await startCluster(2, { flags: [SECRET] })) as [
     ClusterMember,
     ClusterMember,
@@ -68,7 +68,7 @@ async function startApart(): Promise<[ClusterMember, ClusterMember, () => Promis
   return [...nodes, async () => startMember('n3', [SECRET, `--cluster.join=${join}`])]
 }
 
-test('a node that never sees the deletion of a tenant ends its old tunnels', async () => {
+test('when a tenant is recreated with new keys, a node that missed the deletion still closes the old tunnels', async () => {
   const [first, second, unite] = await startApart()
   const acme = (auth: object) => ({ body: { id: 'acme', auth } })
   await new ApiClient(first).get('createTenant', acme({ hmac_secret_key: key.verifier }))
@@ -80,7 +80,7 @@ test('a node that never sees the deletion of a tenant ends its old tunnels', asy
   expect(await failed).toMatchObject([{ message: '401: invalid token' }])
 })
 
-test('a tunnel ends when its tenant no longer permits its host, and others stay', async () => {
+test('a tunnel is closed when its tenant no longer permits its host, and other tunnels stay open', async () => {
   const node = await startMember('n1')
   const put = async (hosts: string[]) => {
     const body = { auth: { hmac_secret_key: key.verifier }, hosts }
@@ -102,7 +102,7 @@ test('a tunnel ends when its tenant no longer permits its host, and others stay'
   expect(await kept.text()).toBe('kept.acme.com')
 })
 
-test('two tenants with one domain block only each other', async () => {
+test('a domain conflict between two tenants blocks updates to those two tenants only', async () => {
   const [first, second, unite] = await startApart()
   const put = async (node: ClusterMember, id: string, domains: string[]) => {
     const body = { auth: { hmac_secret_key: key.verifier }, domains }
@@ -122,7 +122,7 @@ test('two tenants with one domain block only each other', async () => {
   expect(await put(first, 'acme', ['shop.example.com'])).toBe(200)
 })
 
-test('tenants of the configuration win, and mistakes are explained', async () => {
+test('a tenant in the config file cannot be changed through the API, and invalid tenants are rejected with a reason', async () => {
   const auth = `{ hmac_secret_key: ${key.verifier} }`
   const yaml = `upstream: { tenants: [{ id: acme, auth: ${auth}, domains: [acme.example.com] }] }`
   const api = new ApiClient(await startServer([], yaml))
@@ -145,7 +145,7 @@ test('tenants of the configuration win, and mistakes are explained', async () =>
   expect(await put('globex', set)).toMatchObject([400, expect.stringContaining('must match')])
 })
 
-test('a tenant of 64 KiB is taken, and one more byte is refused', async () => {
+test('a tenant of exactly 64 KiB is accepted, and one byte more gets 413', async () => {
   const api = new ApiClient(await startServer())
   const put = async (issuer: string) => {
     const body = { auth: { hmac_secret_key: key.verifier, issuer } }

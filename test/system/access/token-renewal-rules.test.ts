@@ -66,7 +66,7 @@ class Pair {
 
 const lasting = (ms: number) => String(Date.now() + ms)
 
-test('TunnelToken: fresh tokens keep the tunnel, and leave no stream open', async () => {
+test('TunnelToken: renewals keep the tunnel open, and leak no streams', async () => {
   const pair = new Pair(60_000)
   pair.renewWith(() => lasting(60_000))
   await vi.advanceTimersByTimeAsync(91_000)
@@ -74,7 +74,7 @@ test('TunnelToken: fresh tokens keep the tunnel, and leave no stream open', asyn
   expect(pair.listener.conn.session.streamCount).toBe(0)
 })
 
-test('TunnelToken: a token that comes only in the last second is in time', async () => {
+test('TunnelToken: a new token that is only available in the last second still renews the tunnel', async () => {
   const pair = new Pair(60_000)
   const { expiresAtMs } = pair.term
   pair.renewWith(() => (Date.now() < expiresAtMs - 400 ? String(expiresAtMs) : 'Infinity'))
@@ -83,7 +83,7 @@ test('TunnelToken: a token that comes only in the last second is in time', async
   expect(pair.events.length).toBeLessThan(14)
 })
 
-test('TunnelToken: a token function that fails is called again, and logged once', async () => {
+test('TunnelToken: a failing token function is retried, and the failure is logged once', async () => {
   const pair = new Pair(60_000)
   let calls = 0
   pair.renewWith(() => (++calls < 4 ? expect.fail('down') : 'Infinity'))
@@ -91,7 +91,7 @@ test('TunnelToken: a token function that fails is called again, and logged once'
   expect([pair.events, calls, pair.logger.entries.length]).toEqual([['renewed'], 4, 1])
 })
 
-test('TunnelToken: renewal outlasts a failure of nearly half the life of a token', async () => {
+test("TunnelToken: renewal succeeds after the token function fails for almost half the token's lifetime", async () => {
   const pair = new Pair(3_600_000)
   const [endMs, calls] = [Date.now() + 3_560_000, []]
   pair.renewWith(
@@ -107,21 +107,21 @@ test.each([
   ['the token function failed: down', () => Promise.reject(new Error('down'))],
   ['invalid token', () => 'bad'],
   ['there is no newer one', (expiresAtMs) => String(expiresAtMs)],
-])('TunnelToken: a listener knows why its token ends: %s', async (obstacle, token) => {
+])('TunnelToken: the listener records why renewal failed: %s', async (obstacle, token) => {
   const pair = new Pair(60_000)
   const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))
   await vi.advanceTimersByTimeAsync(59_900)
   expect(renewal.obstacle).toBe(obstacle)
 })
 
-test('TunnelToken: a listener whose clock is slow asks for the time again', async () => {
+test('TunnelToken: a listener with a slow clock still renews before the token expires', async () => {
   const pair = new Pair(3_590_000)
   pair.renewWith(() => 'Infinity', 3_700_000)
   await vi.advanceTimersByTimeAsync(3_600_000)
   expect(pair.events).toEqual(['renewed'])
 })
 
-test('TunnelToken: after a refusal the listener is asked to dial again', async () => {
+test('TunnelToken: after a rejected renewal, the listener is told to reconnect before the token expires', async () => {
   const pair = new Pair(60_000)
   pair.renewWith(() => 'bad')
   await vi.advanceTimersByTimeAsync(55_000)
@@ -130,7 +130,7 @@ test('TunnelToken: after a refusal the listener is asked to dial again', async (
   expect(pair.events).toEqual(['invalid token', 'expiring', 'expired'])
 })
 
-test('TunnelToken: an early refusal does not free the place of the tunnel early', async () => {
+test('TunnelToken: a renewal rejected long before expiry does not mark the tunnel as expiring early', async () => {
   const pair = new Pair(60_000)
   const answers = pair.send('Bearer bad')
   await vi.advanceTimersByTimeAsync(47_000)
@@ -140,7 +140,7 @@ test('TunnelToken: an early refusal does not free the place of the tunnel early'
 test.each([
   [true, []],
   [false, ['expiring']],
-])('TunnelToken: without a renewal the token expires (renewable: %s)', async (can, before) => {
+])('TunnelToken: a token that is not renewed expires on time (renewable: %s)', async (can, before) => {
   const pair = new Pair(60_000, can)
   await vi.advanceTimersByTimeAsync(59_999)
   expect(pair.events).toEqual(before)
@@ -148,7 +148,7 @@ test.each([
   expect(pair.events).toEqual(['expiring', 'expired'])
 })
 
-test('TunnelToken: a token that is verified after the end does not revive the tunnel', async () => {
+test('TunnelToken: a token whose verification finishes after expiry does not revive the tunnel', async () => {
   const pair = new Pair(1_000)
   let verify
   pair.verified = new Promise((resolve) => (verify = resolve))
@@ -163,7 +163,7 @@ test.each([
   [RENEWAL_BYTES_MAX, true, 'renewed'],
   [RENEWAL_BYTES_MAX + 1, true, 'the token is incomplete or too long'],
   [100, false, 'the token did not arrive'],
-])('TunnelToken: a token of %i bytes (complete: %s): %s', async (length, ends, event) => {
+])('TunnelToken: a token of %i bytes (complete: %s) has the result "%s"', async (length, ends, event) => {
   const pair = new Pair(600_000)
   pair.send('Bearer Infinity'.padEnd(length), ends)
   await vi.advanceTimersByTimeAsync(31_000)
@@ -171,10 +171,10 @@ test.each([
 })
 
 test.each([
-  ['beside another one', 'Bearer Infinity', 0],
-  ['without a pause', 'Bearer Infinity', 10],
-  ['after a refusal', 'Bearer bad', 1_000],
-])('TunnelToken: a stream %s is a violation', async (_name, first, afterMs) => {
+  ['while another is pending', 'Bearer Infinity', 0],
+  ['too soon after a renewal', 'Bearer Infinity', 10],
+  ['after a rejected renewal', 'Bearer bad', 1_000],
+])('TunnelToken: a renewal stream opened %s is a protocol violation', async (_name, first, afterMs) => {
   const pair = new Pair(600_000)
   if (afterMs === 0) pair.verified = new Promise(() => {})
   pair.send(first)

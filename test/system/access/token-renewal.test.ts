@@ -28,7 +28,7 @@ async function revoke(node, sub: string): Promise<void> {
   await new ApiClient(node).get('revokeTokens', { body: { sub } })
 }
 
-test('a connection outlives the token of its tunnel, until the new one is revoked', async () => {
+test("a connection survives the renewal of its tunnel's token, and the tunnel closes when the new token is revoked", async () => {
   const { node, url, dialUrl } = await startNode(SERVER)
   const listener = await listenerWith(url, { sub: 'new' })
   listener.on('connection', (connection) => connection.on('error', () => {}).pipe(connection))
@@ -46,7 +46,7 @@ test('a connection outlives the token of its tunnel, until the new one is revoke
   await node.log.logged('upstream disconnected')
 })
 
-test('a renewed token passes the checks of the handshake, or its tunnel ends', async () => {
+test('a renewed token must pass the same checks as at the handshake, or the tunnel is closed', async () => {
   const { node, url } = await startNode(SERVER)
   await revoke(node, 'stolen')
   const refused = {

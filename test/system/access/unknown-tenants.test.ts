@@ -15,7 +15,7 @@ const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
 const OF_ACME = { 'x-piko-tenant-id': 'acme' }
 const LISTENER = { path: `/piko/v1/upstream/${ENDPOINT}`, upgrade: true, fields: OF_ACME }
 
-test('a node without tenants and keys refuses all that names a tenant', async () => {
+test('a node without tenants or auth keys rejects requests and listeners that name a tenant', async () => {
   const { node, url } = await startNode()
   await startServing(url, () => new Response('of none'))
   const { proxy, upstream, admin } = node.addresses
@@ -32,7 +32,7 @@ test('a node without tenants and keys refuses all that names a tenant', async ()
   expect(await knock(admin, { path: '/metrics', fields: OF_ACME })).toMatchObject({ status: 200 })
 })
 
-test('a node refuses a host that belongs to a tenant that it does not know', async () => {
+test('a node rejects requests for a host that belongs to a tenant it does not know', async () => {
   const key = makeSigningKey('HS256')
   const host = 'shop.acme.example'
   const acme = { id: 'acme', auth: { hmac_secret_key: key.verifier }, hosts: [host] }
@@ -55,7 +55,7 @@ test('a node refuses a host that belongs to a tenant that it does not know', asy
   expect(await (await ask(stranger)).text()).toBe('of none')
 })
 
-test('a listener waits at a node that has not got the tenants of its cluster yet', async () => {
+test("a tenant's listener gets a retryable 503 from a node that has not synced the cluster's tenants yet", async () => {
   const key = makeSigningKey('HS256')
   const empty = await startMember('n1', [SECRET])
   const { upstream, gossip } = empty.addresses

@@ -56,7 +56,7 @@ interface Listing {
   readonly tunnels: readonly { readonly id: string; readonly node_id: string }[]
 }
 
-test('drain and undo: tunnels move away and may come back, and no request fails', async () => {
+test("drain moves a node's tunnels away and undrain makes it ready again, without failing a request", async () => {
   const { nodes, api } = await clusterWithAgent()
   const tunnelsOf = async (node: string) =>
     (await api.get<Listing>('listTunnels', { query: { node } })).tunnels.length
@@ -82,7 +82,7 @@ test('drain and undo: tunnels move away and may come back, and no request fails'
   expect(await clients.stop()).toEqual([])
 })
 
-test('undo: a node that was told to stop stays out of traffic', async () => {
+test('undrain is rejected for a node that is shutting down', async () => {
   const [n1] = (await startCluster(1, { flags: FLAGS })) as [ClusterMember]
   // A program, which the test can end long before its delay is over.
   const stopping = await startNodeProcess('n2', [
@@ -101,7 +101,7 @@ test('undo: a node that was told to stop stays out of traffic', async () => {
   expect((await send(stopping.admin, { path: '/ready' })).status).toBe(503)
 })
 
-test('disconnect: an agent gives up a tunnel for another one, and no request fails', async () => {
+test('disconnecting a tunnel makes the agent open a new one, without failing a request', async () => {
   const { nodes, api } = await clusterWithAgent()
   await expect.poll(async () => (await api.get<Listing>('listTunnels')).tunnels.length).toBe(2)
   const clients = load(nodes[0])
@@ -114,7 +114,7 @@ test('disconnect: an agent gives up a tunnel for another one, and no request fai
   expect(await clients.stop()).toEqual([])
 })
 
-test('a ban is seen and lifted from another node', async () => {
+test('a ban can be listed and lifted through another node', async () => {
   const flags = [...FLAGS, '--proxy.limits.exempt=192.0.2.1']
   const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const api = new ApiClient(n1)
@@ -142,7 +142,7 @@ test('a ban is seen and lifted from another node', async () => {
   expect(await request('GET / HTTP/1.1\r\nHost: a.example\r\n\r\n')).toMatch(/^HTTP\/1\.1 502 /)
 })
 
-test('each action leaves a line with the caller; without the scope it is refused', async () => {
+test('each admin action is logged with its caller, and is denied without the write scope', async () => {
   const key = makeSigningKey('HS256')
   const [n1] = (await startCluster(1, {
     flags: [...FLAGS, `--admin.auth.hmac-secret-key=${key.verifier}`],

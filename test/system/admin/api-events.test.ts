@@ -18,7 +18,7 @@ async function next(stream: Stream): Promise<string> {
   return `${value?.type} ${value?.subject}`
 }
 
-test('each node shows the events of all, and a reader goes on where it stopped', async () => {
+test("every node serves the whole cluster's events, and a stream resumes from Last-Event-ID", async () => {
   const nodes = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const [n1, n2] = nodes.map((node) => new ApiClient(node)) as [ApiClient, ApiClient]
   const agent = await startAgent(nodes[1].addresses.upstream, SERVICE)
@@ -48,7 +48,7 @@ test('each node shows the events of all, and a reader goes on where it stopped',
   await eventually(async () => expect(await list()).toMatchObject({ events: [event] }), 10_000)
 })
 
-test('a filter that does not exist is refused with those that do', async () => {
+test('an unknown event type filter is rejected with the list of valid ones', async () => {
   const node = await startServer()
   const answer = await new ApiClient(node).call('listEvents', { query: { types: 'endpoint.off' } })
   expect(answer).toMatchObject({

@@ -18,7 +18,7 @@ test('the OpenAPI document is valid', async () => {
   expect(await new Validator().validate(text)).toEqual({ valid: true })
 })
 
-test('every operation responds as the document says, from any node', async () => {
+test('every API operation responds as the OpenAPI document specifies, across a two-node cluster', async () => {
   const nodes = (await startCluster(2, {
     flags: ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes'],
     yaml: 'proxy: {tcp_port_range: 20000-20999}',
@@ -202,7 +202,7 @@ test('every operation responds as the document says, from any node', async () =>
   )
 })
 
-test('a wrong request is told what is wrong', async () => {
+test('an unknown path, method, query parameter or node id gets an error that explains the problem', async () => {
   const node = await startServer()
   const base = `http://127.0.0.1:${node.addresses.admin.port}/api/v1`
   const answer = async (path: string, init: RequestInit = {}) => {
@@ -222,7 +222,7 @@ test('a wrong request is told what is wrong', async () => {
   expect(await answer('/nodes/n9')).toEqual([404, 'no node "n9"; GET /api/v1/nodes lists all'])
 })
 
-test('pages of other sites may not use the API, nor other names of the port', async () => {
+test('the API rejects cross-origin requests and unknown Host headers', async () => {
   const node = await startServer()
   const status = async (headers: Record<string, string>) => {
     const api = new ApiClient(node)
@@ -242,7 +242,7 @@ test('pages of other sites may not use the API, nor other names of the port', as
   }
 })
 
-test('with keys, reading needs a token', async () => {
+test('with admin auth keys, read operations require a token', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
   expect(await new ApiClient(node).call('getCluster')).toMatchObject({ status: 401 })

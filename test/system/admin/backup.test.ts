@@ -49,7 +49,7 @@ async function exported(node: RunningServer): Promise<object[]> {
   return openBackup(readFileSync(file), PASSPHRASE)
 }
 
-test('a backup brings the records to every node of a new cluster', async () => {
+test('importing a backup restores its records on every node of a new cluster', async () => {
   const old = await startServer()
   const tenant = { id: 'acme', auth: { hmac_secret_key: TENANT_KEY } }
   await new ApiClient(old).get('createTenant', { body: tenant })
@@ -73,7 +73,7 @@ test('a backup brings the records to every node of a new cluster', async () => {
   expect(await recordsOf(n2)).toEqual(await recordsOf(old))
 })
 
-test('an import keeps later changes and deletions, unless it overwrites', async () => {
+test('an import keeps changes and deletions made since the backup, unless --overwrite is given', async () => {
   const flags = ['--state-dir', stateFolder()]
   const node = await startServer(flags)
   for (const id of ['same', 'changed', 'deleted']) await piko(node, `admin block ${id}`)
@@ -104,7 +104,7 @@ test('an import keeps later changes and deletions, unless it overwrites', async 
   expect(JSON.stringify(restored)).not.toContain('later')
 })
 
-test('many records, the largest ones and unknown kinds come back as they were', async () => {
+test('thousands of records, maximum-size records and unknown kinds survive an import and export', async () => {
   const value = { text: 'x'.repeat(65_536 - '{"text":""}'.length) }
   const records = [
     ...Array.from({ length: 20 }, (_, index) => recordOf('later', `${100 + index}`, { value })),
@@ -118,7 +118,7 @@ test('many records, the largest ones and unknown kinds come back as they were', 
   expect(await exported(node)).toEqual(records)
 })
 
-test('an export has each lasting record once, whichever node has the next page', async () => {
+test('a paginated export returns each record exactly once, despite concurrent writes and alternating nodes', async () => {
   const apis = (await startCluster(2, { flags: [SECRET] })).map((node) => new ApiClient(node))
   const value = { text: 'x'.repeat(60_000) }
   const write = async (keys, counter = 1) => {
@@ -144,7 +144,7 @@ test('an export has each lasting record once, whichever node has the next page',
   expect(keys).toEqual(['b', ...[...lasting, '101', '151', '999'].toSorted()])
 })
 
-test('a restore ends the tunnels of a removed device, and warns that others return', async () => {
+test('restoring a backup closes the tunnels of removed agents, and an older backup warns that they may be back', async () => {
   const node = await startEnrollingNode()
   const [joinKey, stateDir] = [await makeJoinKey(node), stateFolder()]
   const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
@@ -163,7 +163,7 @@ test('a restore ends the tunnels of a removed device, and warns that others retu
   await fresh.log.logged('upstream disconnected')
 })
 
-test('an export that fails leaves no file', async () => {
+test('a failed export leaves no file behind', async () => {
   const node = await startServer()
   await node.stop()
   const file = newFile()
@@ -171,7 +171,7 @@ test('an export that fails leaves no file', async () => {
   expect(readdirSync(dirname(file))).toEqual([])
 })
 
-test('a wrong passphrase or a damaged file changes nothing', async () => {
+test('an import with a wrong passphrase or a corrupt file changes nothing', async () => {
   const node = await startServer()
   const file = await backupOf([recordOf('block', 'shop')])
   const failure = (reason: string) => ({
@@ -185,7 +185,7 @@ test('a wrong passphrase or a damaged file changes nothing', async () => {
   expect(await recordsOf(node)).toEqual([])
 })
 
-test('an export needs a passphrase that is no flag, and replaces no file', async () => {
+test('an export requires a passphrase of at least 12 characters that is not a flag, and never overwrites a file', async () => {
   const node = await startServer()
   const file = newFile()
   const line = `admin export ${file}`
@@ -219,7 +219,7 @@ test.each([
   [100, 'cannot be stored: it is nested more than 64'],
   [101, 'the body is nested more than 100'],
   [100_000, 'the body is nested more than 100'],
-])('an import that is %i levels deep gets a 400', async (depth, error) => {
+])('an import that is nested %i levels deep gets a 400', async (depth, error) => {
   const { addresses } = await startServer()
   // The body, its list, the record and its value are four levels.
   const nested = '['.repeat(depth - 4) + ']'.repeat(depth - 4)
@@ -236,14 +236,14 @@ test.each([
   [400, { value: { sinceMs: 'never' } }],
   [400, { value: undefined, keptUntilMs: 9e12 }],
   [413, { value: { sinceMs: 1, reason: 'x'.repeat(65_536) } }],
-])('a batch with a wrong record gets %i and changes nothing', async (status, wrong) => {
+])('an import batch with an invalid record gets %i and changes nothing', async (status, wrong) => {
   const node = await startServer()
   const body = { records: [recordOf('block', 'a'), recordOf('block', 'b', wrong)] }
   expect(await new ApiClient(node).call('importRecords', { body })).toMatchObject({ status })
   expect(await recordsOf(node)).toEqual([])
 })
 
-test('an import ends at the budget of a kind', async () => {
+test('an import stops with an error at the record limit of a kind', async () => {
   const node = await startServer()
   const value = { id: 'c', sinceMs: 1, untilMs: 2 }
   const records = Array.from({ length: 10_001 }, (_, at) => recordOf('capture', `${at}`, { value }))
@@ -252,7 +252,7 @@ test('an import ends at the budget of a kind', async () => {
   expect(code).toBe(1)
 })
 
-test('a version from the future does not block later writes', async () => {
+test('an imported record with the maximum version counter does not block later writes', async () => {
   const flags = ['--state-dir', stateFolder()]
   const node = await startServer(flags)
   const file = await backupOf([recordOf('block', 'shop', { counter: Number.MAX_SAFE_INTEGER })])
@@ -262,7 +262,7 @@ test('a version from the future does not block later writes', async () => {
   expect(await recordsOf(await startServer(flags))).toEqual([])
 })
 
-test('a node of a cluster without a secret imports nothing', async () => {
+test('a cluster without cluster.secret rejects imports', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember]
   const { stderr } = await piko(node, `admin import ${await backupOf([recordOf('block', 'shop')])}`)
   expect(stderr).toContain('the same cluster.secret')

@@ -72,7 +72,7 @@ async function capture(nodes: readonly ClusterMember[], duration = '1m'): Promis
   }
 }
 
-test('a capture has every request of either protocol from all nodes, no secrets', async () => {
+test('a capture records every HTTP/1.1 and HTTP/2 request on all nodes, with secrets redacted', async () => {
   const nodes = await twoNodes()
   await capture(nodes)
   const headers = { authorization: `Bearer ${PLANTED}`, 'x-shop': 'berlin' }
@@ -112,7 +112,7 @@ test('a capture has every request of either protocol from all nodes, no secrets'
   await expect.poll(later).toMatchObject([{ path: '/last', node_id: 'n2' }])
 })
 
-test('bodies are recorded where the setting allows it, for both protocols', async () => {
+test('with admin.inspector.bodies, a capture records bodies for HTTP/1.1 and HTTP/2', async () => {
   const nodes = await twoNodes(['--admin.inspector.bodies=true'])
   await capture(nodes)
   const [{ addresses }] = nodes
@@ -141,7 +141,7 @@ test('bodies are recorded where the setting allows it, for both protocols', asyn
   ])
 })
 
-test('a WebSocket is captured when it opens, and once', async () => {
+test('a WebSocket is captured once, when it opens', async () => {
   const node = { id: 'n1', ...(await startServer()) }
   const service = new WebSocketServer({ host: '127.0.0.1', port: 0 })
   onTestFinished(() => service.close())
@@ -160,7 +160,7 @@ test('a WebSocket is captured when it opens, and once', async () => {
   expect((await captured(node, 2)).requests).toMatchObject([{ path: '/chat' }, { path: '/next' }])
 })
 
-test('a node that joins records as well, and one that leaves does no harm', async () => {
+test('a node that joins during a capture also records, and the capture continues after it leaves', async () => {
   const [first, second] = await twoNodes()
   await capture([first, second])
   const join = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
@@ -177,7 +177,7 @@ test('a node that joins records as well, and one that leaves does no harm', asyn
   await expect.poll(seen).toEqual(['n1 /after'])
 })
 
-test('a capture ends by itself or is stopped, keeps its requests, and is deleted', async () => {
+test('a capture keeps its requests after it expires or is stopped, until it is deleted', async () => {
   const node = await startServer()
   const api = new ApiClient(node)
   const ask = async (path: string) => send(node.addresses.proxy, { path })
@@ -220,7 +220,7 @@ test('a capture ends by itself or is stopped, keeps its requests, and is deleted
   })
 })
 
-test('a fifth capture is refused until one is deleted', async () => {
+test('a fifth capture is rejected until another is deleted', async () => {
   const api = new ApiClient(await startServer())
   const start = async (id: string) => api.call('startCapture', { params: { id } })
   for (const id of ['a', 'b', 'c', 'd']) expect(await start(id)).toMatchObject({ status: 200 })

@@ -27,7 +27,7 @@ async function blockedOn(node: ClusterMember): Promise<string[]> {
   return blocks.map(({ endpoint_id: id }) => id).sort()
 }
 
-test('shared records survive each node, and with state_dir a stop of all nodes', async () => {
+test('records survive the loss of any one node, and with state_dir also a full cluster restart', async () => {
   const folder = stateFolder()
   const first = await startMember('n1', [SECRET])
   const second = await startMember('n2', [SECRET, `--state-dir=${folder}`, ...joining(first)])

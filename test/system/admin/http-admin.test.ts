@@ -5,7 +5,7 @@ import { ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
 
 const GET = `GET / HTTP/1.1\r\nHost: ${ENDPOINT}.example\r\n\r\n`
 
-test('a node is healthy and ready, and shows who is connected', async () => {
+test('the admin port reports health, readiness, connected upstreams and cluster nodes', async () => {
   const { piko } = await pikoWithRawService()
   expect(await piko.admin('/health')).toEqual({ status: 200, text: '' })
   expect(await piko.admin('/ready')).toEqual({ status: 200, text: '' })
@@ -20,7 +20,7 @@ test('a node is healthy and ready, and shows who is connected', async () => {
   expect((await piko.admin('/nothing')).status).toBe(404)
 })
 
-test('the metrics count upstreams, nodes and the bytes of an HTTP/1.1 request', async () => {
+test('the metrics report upstreams, nodes and the size of an HTTP/1.1 request', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(GET)

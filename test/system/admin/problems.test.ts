@@ -15,7 +15,7 @@ const GAUGE = 'piko_problem{code="invalid-rule"}'
 
 const at = ({ addresses }) => `--server.url http://${formatHostPort(addresses.admin)}`
 
-test('a problem shows in the API, commands, metric, log and webhooks, and clears', async () => {
+test('a problem appears in the API, CLI, metrics, log and webhooks, and clears once it is fixed', async () => {
   const receiver = await TestReceiver.start()
   const nodes = await startCluster(2, { flags: [SECRET], yaml: receiver.yaml(['problem.*']) })
   const [n1, n2] = nodes
@@ -56,7 +56,7 @@ test('a problem shows in the API, commands, metric, log and webhooks, and clears
   expect((await runPiko(`server doctor ${at(n1)}`)).code).toBe(0)
 })
 
-test('a key file that cannot be read again is a problem until it can', async () => {
+test('a key file that fails to reload raises a problem until it is valid again', async () => {
   const key = join(mkdtempSync(join(tmpdir(), 'piko-problems-')), 'key')
   onTestFinished(() => rmSync(dirname(key), { recursive: true }))
   writeFileSync(key, 'k'.repeat(32))
@@ -71,7 +71,7 @@ test('a key file that cannot be read again is a problem until it can', async () 
   await expect.poll(codes).toEqual([])
 })
 
-test('a node that does not respond is named, and one that left is not', async () => {
+test('the problem list reports an unreachable node as missing, but not a node that left gracefully', async () => {
   const n1 = await startMember('n1')
   const joins = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [joins])

@@ -48,7 +48,7 @@ async function openFormat(format: number, flags: readonly string[] = []) {
   return { folder, saved, node: await startServer([`--state-dir=${folder}`, ...flags]) }
 }
 
-test('a directory of format 1 opens whole, and stays one of format 1', async () => {
+test('a format 1 state directory loads completely, and stays in format 1', async () => {
   const { folder, saved, node } = await openFormat(1)
   const api = new ApiClient(node)
   expect(await api.get('listTenants')).toMatchObject({
@@ -69,7 +69,7 @@ test('a directory of format 1 opens whole, and stays one of format 1', async () 
   expect(savedIn(folder)).toMatchObject({ ...saved, format: 1, history: { sinceMs: 0 } })
 })
 
-test('a directory of format 2 opens whole, and is one of format 1 after a stop', async () => {
+test('a format 2 state directory loads completely, and is compacted to format 1 on shutdown', async () => {
   const { folder, node } = await openFormat(2)
   const api = new ApiClient(node)
   expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'jti:stolen' }] })
@@ -79,7 +79,7 @@ test('a directory of format 2 opens whole, and is one of format 1 after a stop',
   expect(readdirSync(folder)).not.toContain('records.log')
 })
 
-test('tokens that a directory of format 1 has revoked are refused', async () => {
+test('revocations stored in a format 1 state directory are enforced', async () => {
   const operator = makeSigningKey('HS256')
   const { node } = await openFormat(1, [`--upstream.auth.hmac-secret-key=${operator.verifier}`])
   const outcome = async (token: string, tenantId = '') => {
@@ -95,7 +95,7 @@ test('tokens that a directory of format 1 has revoked are refused', async () => 
   expect(await outcome(await signToken(acme, { sub: 'other' }), 'acme')).toBe('101 ')
 })
 
-test('a record of a later release reaches the file of a node that joins', async () => {
+test('a record of an unknown kind is replicated to a joining node and persisted there', async () => {
   const [first, second] = [newFolder(), newFolder()]
   const records = [{ kind: 'certificate', key: 'shop', counter: 1, nodeId: 'n9', value: { a: 1 } }]
   writeFileSync(recordsIn(first), JSON.stringify({ format: 1, savedAtMs: Date.now(), records }))
@@ -106,7 +106,7 @@ test('a record of a later release reaches the file of a node that joins', async 
   expect([savedIn(first).records, savedIn(second).records]).toEqual([records, records])
 })
 
-test('each kind of record that a release has is stored in test/state-formats', () => {
+test('test/state-formats has a fixture for every released record kind', () => {
   const stored = StoredState.all().flatMap(({ recordsInForce }) => recordsInForce)
   const kinds = releases().flatMap(({ facts }) =>
     facts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
@@ -114,11 +114,11 @@ test('each kind of record that a release has is stored in test/state-formats', (
   expect(new Set(stored.map(({ kind }) => kind))).toEqual(new Set(kinds))
 })
 
-describe.each(StoredState.all())('what $version has stored', (stored) => {
+describe.each(StoredState.all())('state written by $version', (stored) => {
   const { expected } = stored
   const UPSTREAM_KEY = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
 
-  test('the directory of a node opens whole, and stays whole', async () => {
+  test("a node's state directory loads completely, and no record is lost on shutdown", async () => {
     stored.setClock()
     const folder = stored.copyOf('node')
     const node = await startServer([`--state-dir=${folder}`])
@@ -128,7 +128,7 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
     expect(new Set(savedIn(folder).records)).toEqual(new Set(expected.records))
   })
 
-  test('a node sends the events that waited, and knows which endpoints were online', async () => {
+  test('a node delivers the queued webhook events, and remembers which endpoints were online', async () => {
     stored.setClock()
     const folder = stored.copyOf('node')
     const receiver = await TestReceiver.start()
@@ -147,7 +147,7 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
     }
   })
 
-  test('a node serves the certificate, while its authority is down', async () => {
+  test('a node serves the stored certificate while its CA is down', async () => {
     stored.setClock()
     // It speaks no TLS, so each order fails.
     const authority = await HttpService.start(() => {})
@@ -167,7 +167,7 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
   })
 
   // With the real clock: an enrolled agent may return after any absence.
-  test('an agent connects with its directory, and without a join key or a name', async () => {
+  test('an agent connects using only its state directory, without a join key or a name', async () => {
     const node = await startServer([`--state-dir=${stored.copyOf('node')}`, UPSTREAM_KEY])
     const service = await HttpService.start((_, response) => response.end('hello'))
     onTestFinished(async () => service.close())
@@ -178,7 +178,7 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
     expect(String(body)).toBe('hello')
   })
 
-  test('the backup imports whole', async () => {
+  test('the backup file imports completely', async () => {
     stored.setClock()
     const node = await startServer()
     const url = `--server.url=http://${formatHostPort(node.addresses.admin)}`
@@ -188,7 +188,7 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
     await expectRecords(node, { ...expected, records: stored.recordsInForce })
   })
 
-  test('the export of the API imports whole, with its sealed records', async () => {
+  test('the API export imports completely, including its encrypted records', async () => {
     stored.setClock()
     const node = await startServer()
     const { records, sealed } = JSON.parse(stored.read('export.json'))

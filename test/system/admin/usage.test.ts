@@ -34,7 +34,7 @@ function loggedBy(nodes: readonly ClusterMember[]): Counts {
   return { requests: lines.length, received_bytes: sum('bytes_in'), sent_bytes: sum('bytes_out') }
 }
 
-test('usage equals the access logs to the byte, although nodes leave and restart', async () => {
+test('usage totals match the access logs to the byte, even when nodes leave and restart', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-usage-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const flags = ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes', '--grace-period=20s']
@@ -122,7 +122,7 @@ test('usage equals the access logs to the byte, although nodes leave and restart
   })
 })
 
-test('a node that is ready has the usage of one that is killed, and names the gap', async () => {
+test("a killed node's usage is kept by a peer, which reports the possible gap", async () => {
   const first = await startNodeProcess('n1')
   await send(first.proxy)
   const second = await startMember('n2', [`--cluster.join=${formatHostPort(first.gossip)}`])

@@ -36,7 +36,7 @@ async function bareToken(url, name, stateDir) {
   return (await (await fetch(`${url}/piko/v1/enroll`, { method: 'POST', body })).json()).token
 }
 
-test('every node marks the copied agents and no others, and one reports them', async () => {
+test('every node flags cloned agents as duplicated without false positives, and each is reported once', async () => {
   const nodes = await startEnrollingCluster(2)
   const [here, there] = nodes
   // Each node also hears the events of the other.

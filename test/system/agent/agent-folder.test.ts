@@ -22,7 +22,7 @@ function file(content) {
 
 const subjectOf = (token) => JSON.parse(Buffer.from(token.split('.')[1], 'base64url')).sub
 
-test('only an enrolled agent gets tokens, however its join key was wiped', async () => {
+test('with a missing, empty or corrupt join key, an enrolled agent still gets tokens but a new one cannot enroll', async () => {
   const { node, stateDir } = await enrolled()
   const yaml = (line) => `--config.expand-env --config.path ${file(`connect:\n  ${line}\n`)}`
   const contents = [
@@ -52,7 +52,7 @@ test('only an enrolled agent gets tokens, however its join key was wiped', async
   }
 })
 
-test('piko config check misses the file of a join key only before the enrollment', async () => {
+test('piko config check reports a missing join key file only if the agent has not enrolled yet', async () => {
   const { stateDir } = await enrolled()
   const check = async (folder) => {
     const listeners = [{ endpoint_id: 'pump-1', addr: '8080' }]
@@ -65,7 +65,7 @@ test('piko config check misses the file of a join key only before the enrollment
   expect((await check('')).stderr).toContain('needs state_dir')
 })
 
-test('an agent keeps its name, and learns it again where the folder has none', async () => {
+test('an agent stores its name, and recovers it from the cluster if the name file is missing or corrupt', async () => {
   const { node, stateDir, namePath } = await enrolled()
   for (const damage of [() => rmSync(namePath), () => writeFileSync(namePath, '\0')]) {
     expect(readFileSync(namePath, 'utf8')).toBe('pump-1\n')
@@ -83,7 +83,7 @@ test('an agent keeps its name, and learns it again where the folder has none', a
   expect(subjectOf(await enrollAt(node.url, '', '', stateDir)())).toBe('pump-1')
 })
 
-test('a given name is not overruled, and replaces the kept one after a clearing', async () => {
+test('a configured name that differs from the enrolled one is rejected until the agent is cleared', async () => {
   const { node, stateDir, namePath } = await enrolled()
   const joinKey = await makeJoinKey(node)
   const asOther = async () => outcomeOf(enrollAt(node.url, 'pump-2', joinKey, stateDir))

@@ -57,7 +57,7 @@ async function strayFolder(name, terms = {}) {
   return stateDir
 }
 
-test('two replicas of a network are replaced one by one under load, and none fails', async () => {
+test('replacing two replicas of a network agent one by one under load fails no request', async () => {
   const nodes = await startEnrollingCluster(2)
   let served = 0
   const service = await HttpService.start((_, response) => response.end('ok', () => served++))
@@ -108,7 +108,7 @@ test('two replicas of a network are replaced one by one under load, and none fai
   ])
 })
 
-test('only the agents of one join key share an endpoint, and each is removed alone', async () => {
+test('only agents from the same join key can share an endpoint, and each can be removed separately', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, REPLICAS)
@@ -139,7 +139,7 @@ test.each([
   ['pump-api', 'pump-api', {}],
   ['pump-api--admin', 'pump-api--*', {}],
   ['pumps', 'pumps', { shared: ['pumps'] }],
-])('an agent waits while a token serves %s', async (endpointId, contested, terms) => {
+])('a new agent needs approval while an ordinary token is serving its endpoint %s', async (endpointId, contested, terms) => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const events = eventsOf(node)
@@ -160,7 +160,7 @@ test.each([
   await listenOn(endpointId, { url, token: await ordinaryToken(endpointId) })
 })
 
-test('narrowed patterns end just the tunnels that they no longer permit', async () => {
+test("narrowing an agent's listen patterns closes only the tunnels that are no longer permitted", async () => {
   const nodes = await startEnrollingCluster(2)
   const [{ api }, { url, log }] = nodes
   const joinKey = await makeJoinKey(nodes[0], { uses: 3, labels: { fleet: 'pumps' } })
@@ -186,7 +186,7 @@ test('narrowed patterns end just the tunnels that they no longer permit', async 
   expect(await outcomeOf(enrollAt(url, 'valve-7', valves))).toMatch('409: valve-7 overlaps')
 })
 
-test('a change is refused with its reason, and does not pass to the next agent', async () => {
+test('an invalid agent change is rejected with a reason, and a change is not inherited by a new agent of the same name', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, { uses: 3 })
@@ -218,7 +218,7 @@ test('a change is refused with its reason, and does not pass to the next agent',
   expect((await api.get('getAgent', PUMP)).enrollment.listen).toEqual(['pump-1', 'pump-1--*'])
 })
 
-test('a re-imaged device takes its name only while the old one is gone', async () => {
+test('a re-imaged device can take over its name only while the old device is offline', async () => {
   const nodes = await startEnrollingCluster(2)
   const [first, second] = nodes
   const [events, oldDir] = [eventsOf(first), stateFolder()]
@@ -248,7 +248,7 @@ test('a re-imaged device takes its name only while the old one is gone', async (
   expect(await askOnce(first, 'pump-1', joinKey)).toMatch('is enrolled with another key pair')
 })
 
-test('a re-imaged device is not approved while the old one is back', async () => {
+test('a re-imaged device cannot be approved while the old device is back online', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const [joinKey, stateDir] = [await makeJoinKey(node, { reenroll: 'approve' }), stateFolder()]
@@ -263,7 +263,7 @@ test('a re-imaged device is not approved while the old one is back', async () =>
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'online' })
 })
 
-test('a forgotten agent holds nothing until an operator approves its key pair', async () => {
+test('an agent that the cluster has forgotten reserves no name or endpoint until an operator approves its key', async () => {
   const terms = { ...REPLICAS, labels: { customer: 'acme' } }
   const [stateDir, rival] = [await strayFolder('acme-0', terms), await strayFolder('acme-0', terms)]
   const node = await startEnrollingNode()
@@ -290,7 +290,7 @@ test('a forgotten agent holds nothing until an operator approves its key pair', 
   expect(await askOnce(node, 'acme-0', '', rival)).toMatch('this key pair is not enrolled')
 })
 
-test('a forgotten agent can be dropped, removed, or enrolled by a join key', async () => {
+test('an agent that the cluster has forgotten can be cleared, removed, or enrolled again with a join key', async () => {
   const [stateDir, node] = [await strayFolder('pump-1'), await startEnrollingNode()]
   const joinKey = await makeJoinKey(node)
   const attempt = async (key = '') => askOnce(node, 'pump-1', key, stateDir)
@@ -308,7 +308,7 @@ test('a forgotten agent can be dropped, removed, or enrolled by a join key', asy
   expect(await askOnce(node, 'pump-2', joinKey, other)).toBe('enrolled')
 })
 
-test('a damaged receipt counts as none', async () => {
+test('a corrupt enrollment receipt is treated as missing', async () => {
   const [stateDir, node] = [await strayFolder('pump-1'), await startEnrollingNode()]
   await makeJoinKey(node)
   const changes = [{ listen: [1] }, { listen: ['a\n'] }, { labels: { A: '' } }, { join_key_id: '' }]
@@ -319,7 +319,7 @@ test('a damaged receipt counts as none', async () => {
   }
 })
 
-test('the waiting list has 1,000 places, 100 for an address, and its entries expire', async () => {
+test('the pending agent list holds 1,000 entries, at most 100 per client IP, and its entries expire', async () => {
   const node = await startEnrollingNode()
   const { calls, records } = node.server.parts
   const apply = async (name, address) => {
@@ -351,7 +351,7 @@ test('the waiting list has 1,000 places, 100 for an address, and its entries exp
   expect(await node.api.call('getAgent', { params: { name: 'c' } })).toMatchObject({ status: 404 })
 })
 
-test('a deleted tenant takes its agents, join keys and services along', async () => {
+test('deleting a tenant also deletes its agents, join keys and services', async () => {
   const nodes = await startEnrollingCluster(2)
   const [{ api, url }, other] = nodes
   for (const tenant of ['acme', 'acme2']) {

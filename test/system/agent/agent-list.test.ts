@@ -14,7 +14,7 @@ const SIGHTINGS = 'piko_records{kind="agent-sighting"}'
 
 const urlOf = ({ port }: { readonly port: number }) => `http://127.0.0.1:${port}`
 
-test('Each node lists the agents of all, with their round trip, also after they went', async () => {
+test("any node lists the whole cluster's agents with their RTT, and keeps them listed after they disconnect", async () => {
   const [first, second] = await startCluster(2)
   const api = new ApiClient(first)
   const vm = { name: 'vm1', tunnels: 1 }
@@ -57,7 +57,7 @@ test('Each node lists the agents of all, with their round trip, also after they 
   expect(stdout).toMatch(/^vm1 +- +gone +no .* a=X b=y +shop wiki$/m)
 })
 
-test('The agents of workers are listed, and are gone when their node is killed', async () => {
+test('agents connected to workers are listed, and marked as gone when their node is killed', async () => {
   const node = await startServer()
   const join = `--cluster.join=127.0.0.1:${node.addresses.gossip.port}`
   const other = await startNodeProcess('other', [join, '--workers=2'])
@@ -68,7 +68,7 @@ test('The agents of workers are listed, and are gone when their node is killed',
   await eventually(async () => expect(await counts()).toMatchObject({ online: 0, gone: 3 }))
 })
 
-test('An enrolled agent that went is known after a restart, until it is cleared', async () => {
+test('a disconnected enrolled agent stays listed across a node restart, until it is cleared', async () => {
   const flags = [`--state-dir=${stateFolder()}`]
   const before = await startEnrollingNode('n1', flags)
   const joinKey = await makeJoinKey(before, { labels: { site: 'north' } })

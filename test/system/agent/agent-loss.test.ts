@@ -26,7 +26,7 @@ async function countsAt(node: ClusterMember): Promise<Record<string, number>> {
   return Object.fromEntries(nodes.map(({ id, upstreams }) => [id, upstreams]))
 }
 
-test('an agent that leaves is counted out on all nodes, and then finishes', async () => {
+test('a stopping agent is taken out of rotation on all nodes, and completes its in-flight requests', async () => {
   const [n1, n2, n3] = await threeNodes()
   let finish = (): void => {}
   const finished = new Promise<void>((resolve) => {
@@ -61,7 +61,7 @@ test('an agent that leaves is counted out on all nodes, and then finishes', asyn
   await stopped
 })
 
-test('what a killed agent has not answered its replica answers, where that is safe', async () => {
+test('when an agent is killed, in-flight GETs are retried on its replica and POSTs get 502', async () => {
   const [n1, n2, n3] = await threeNodes()
   const held: string[] = []
   let holdsAll = (): void => {}

@@ -10,7 +10,7 @@ import { ENDPOINT } from '../../support/piko.ts'
 const stateOf = async ({ url }: Inspected) =>
   (await (await fetch(`${url}state`)).json()) as AgentDocument
 
-test('A request is shown without credentials, and sent again with its body', async () => {
+test("the agent's page shows a request without its credentials, and replays it with its body", async () => {
   const agent = await startInspected()
   await post(agent, 'two pizzas')
   const { listeners, requests } = await stateOf(agent)
@@ -30,7 +30,7 @@ test('A request is shown without credentials, and sent again with its body', asy
   expect((await stateOf(agent)).requests.map(({ id }) => id)).toEqual([2, 1])
 })
 
-test('A request whose body was too long to keep is not sent again', async () => {
+test('a request whose body was too large to store cannot be replayed', async () => {
   const agent = await startInspected()
   await post(agent, Buffer.alloc(64 * 1024 + 1))
   const sent = await fetch(`${agent.url}requests/1/repeat`, { method: 'POST' })
@@ -38,7 +38,7 @@ test('A request whose body was too long to keep is not sent again', async () => 
   expect(agent.bodies).toHaveLength(1)
 })
 
-test('The page is for programs on this machine, not for pages of other sites', async () => {
+test("the agent's page is served only on loopback, and rejects foreign Host and Origin headers", async () => {
   const { port, url } = await startInspected()
   const rebound = await knock(
     { host: '127.0.0.1', port },

@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.ts'
 
 const REQUESTS = 40
 
-test('agent workers: requests spread over processes that look like one agent', async () => {
+test('agent workers: requests are spread across processes, and metrics and the page cover all of them', async () => {
   const { service, release } = await startHeldService()
   const node = await startServer()
   const { proxy, upstream } = node.addresses

@@ -24,7 +24,7 @@ function asked({ requests }: ConnectProxy): (string | undefined)[] {
   return requests.map(({ url }) => url)
 }
 
-test('a listener and a dial go through the proxy', async () => {
+test('SDK listeners and dials connect through an HTTP CONNECT proxy', async () => {
   const { node, url, dialUrl } = await startNode()
   const proxy = await startConnectProxy()
   const listener = await startListener(url, { proxyUrl: proxy.url, allowHalfOpen: true })
@@ -36,7 +36,7 @@ test('a listener and a dial go through the proxy', async () => {
   expect(asked(proxy)).toEqual([`127.0.0.1:${upstream.port}`, `127.0.0.1:${edge.port}`])
 })
 
-test('HTTP requests over dial go through the proxy', async () => {
+test('EndpointAgent requests connect through an HTTP CONNECT proxy', async () => {
   const { url, dialUrl } = await startNode()
   const proxy = await startConnectProxy()
   await startServing(url, (request) => new Response(new URL(request.url).pathname))
@@ -64,21 +64,21 @@ async function startEnds(proxy: ConnectProxy) {
   return { logs: [agent.log, log], ports: [upstream.port, edge.port] }
 }
 
-test('an agent and a forward go through the proxy, and log no password', async () => {
+test('piko agent and piko forward connect through the proxy without logging its password', async () => {
   const proxy = await startConnectProxy()
   const { logs, ports } = await startEnds(proxy)
   expect(asked(proxy)).toEqual(ports.map((port) => `127.0.0.1:${port}`))
   for (const log of logs) expect(JSON.stringify(log.everything())).not.toMatch(/s(@|%40)cr/)
 })
 
-test('an agent and a forward know NO_PROXY', async () => {
+test('piko agent and piko forward honour NO_PROXY', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('NO_PROXY', '127.0.0.0/8')
   await startEnds(proxy)
   expect(proxy.requests).toEqual([])
 })
 
-test('an agent, a forward and the SDK take the proxy of the environment', async () => {
+test('piko agent, piko forward and the SDK use the proxy from HTTP_PROXY', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', proxy.url)
   const { node } = await startNode()
@@ -99,7 +99,7 @@ test('an agent, a forward and the SDK take the proxy of the environment', async 
   expect(asked(proxy)).toEqual(ports.map((port) => `piko.test:${port}`))
 })
 
-test('a program may do without the proxy of the environment', async () => {
+test('proxyUrl: false makes the SDK ignore HTTP_PROXY', async () => {
   vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:1')
   const url = 'http://piko.test:8000'
   await expect(dial(ENDPOINT, { url, connectTimeoutMs: 500 })).rejects.toMatchObject({
@@ -109,7 +109,7 @@ test('a program may do without the proxy of the environment', async () => {
   await expect(direct).rejects.toMatchObject({ message: 'no answer from ws://piko.test:8000' })
 })
 
-test('hosts of NO_PROXY are reached without the proxy', async () => {
+test('the SDK bypasses the proxy for hosts in NO_PROXY', async () => {
   const { node, url, dialUrl } = await startNode()
   const proxy = await startConnectProxy()
   vi.stubEnv('NO_PROXY', 'localhost, 127.0.0.1')
@@ -120,7 +120,7 @@ test('hosts of NO_PROXY are reached without the proxy', async () => {
   expect(proxy.requests).toEqual([])
 })
 
-test('a proxy that refuses is named, and its password is not', async () => {
+test("the SDK's error for a 407 names the proxy but not its password, and a listener retries", async () => {
   const { url, dialUrl } = await startNode()
   const proxy = await startConnectProxy()
   const proxyUrl = `http://me:wr0ng@127.0.0.1:${proxy.port}`
@@ -150,7 +150,7 @@ async function status(url: string) {
   return { code, output: stdout + stderr }
 }
 
-test('piko status takes the proxy of the environment, except for hosts of NO_PROXY', async () => {
+test('piko status uses HTTP_PROXY, except for hosts in NO_PROXY', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', proxy.url)
   const { node } = await startNode(['--admin.hosts', 'piko.test'])
@@ -165,7 +165,7 @@ test('piko status takes the proxy of the environment, except for hosts of NO_PRO
   expect(proxy.requests).toHaveLength(1)
 })
 
-test('piko status goes over TLS through the proxy of HTTPS_PROXY', async () => {
+test('piko status tunnels TLS through the proxy from HTTPS_PROXY', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTPS_PROXY', proxy.url)
   const { node } = await startNode()
@@ -176,7 +176,7 @@ test('piko status goes over TLS through the proxy of HTTPS_PROXY', async () => {
   expect([code, output]).toEqual([1, expect.stringContaining(`https://piko.test:${port}: `)])
 })
 
-test('piko status names the proxy that refuses, and not its password', async () => {
+test('the piko status error for a 407 names the proxy but not its password', async () => {
   const proxy = await startConnectProxy()
   vi.stubEnv('HTTP_PROXY', `http://me:wr0ng@127.0.0.1:${proxy.port}`)
   expect(await status('http://piko.test:8002')).toEqual({

@@ -58,7 +58,7 @@ function settings(dir, { url = `https://${HOST}`, port = { tls: certificate } } 
 
 const start = async (of) => startServer([], JSON.stringify(of))
 
-test.each(['proxy', 'upstream'])('the %s port hands out what the folder lists', async (port) => {
+test.each(['proxy', 'upstream'])('the %s port serves the install script and only the release files listed in the checksums', async (port) => {
   const { dir, bytes } = release(300_000)
   const node = await start(settings(dir, { url: `https://user:secret@${HOST}:444/it's/` }))
   const ask = async (path, more = {}) => send(node.addresses[port], { path, tls, ...more })
@@ -79,7 +79,7 @@ test.each(['proxy', 'upstream'])('the %s port hands out what the folder lists', 
   expect((await ask(FILE, { method: 'POST' })).status).toBe(405)
 })
 
-test('HTTP/2 gets the same files', async () => {
+test('the install script and release files are also served over HTTP/2', async () => {
   const { dir, bytes } = release(300_000)
   const session = await connectHttp2((await start(settings(dir))).addresses.proxy, tls)
   const ask = async (path) => askHttp2(session, { ':authority': HOST, ':path': path })
@@ -91,7 +91,7 @@ test.each([
   { trusted: [], scheme: 'https', status: 403 },
   { trusted: [HOST], scheme: 'http', status: 403 },
   { trusted: [HOST], scheme: 'https', status: 200 },
-])('without TLS, proxies $trusted that name $scheme: $status', async (row) => {
+])('a plaintext download with trusted proxies $trusted and X-Forwarded-Proto $scheme gets $status', async (row) => {
   const node = await start(settings('', { port: { trusted_proxies: row.trusted } }))
   for (const port of [node.addresses.proxy, node.addresses.upstream]) {
     const headers = { 'x-forwarded-proto': row.scheme }
@@ -100,7 +100,7 @@ test.each([
   }
 })
 
-test('services keep the path under other hosts, but not under that of agents', async () => {
+test('the download paths are reserved only on the host of upstream.public_url; other hosts reach the service', async () => {
   const on = settings('', { port: { trusted_proxies: [HOST] } })
   const node = await start({ ...on, downloads: {} })
   const { proxy, upstream } = node.addresses
@@ -119,14 +119,14 @@ test('services keep the path under other hosts, but not under that of agents', a
 })
 
 test.each(['', 'http://piko.example.com', 'https://*.example.com'])(
-  'the public URL "%s" is refused',
+  'downloads cannot be enabled with the public URL "%s"',
   (url) => {
     const file = settingsFile(`{downloads: {enabled: true}, upstream: {public_url: "${url}"}}`)
     expect(() => loadConfig(serverConfig, { argv: [], file })).toThrow(/downloads.enabled needs/)
   },
 )
 
-test('a client that reads nothing holds its own places only, until it leaves', async () => {
+test('stalled downloads are limited per client and in total, and a cancelled download frees its slot', async () => {
   const node = await start(settings(release(1_000_000).dir, { port: { trusted_proxies: [HOST] } }))
   const session = await connectHttp2(node.addresses.proxy)
   const streams: ReturnType<typeof openStream>[] = []
@@ -197,7 +197,7 @@ test.for([
   { shell: 'sh', tools: 'curl sha256sum' },
   { shell: 'bash', tools: 'wget openssl' },
   { shell: 'sh', tools: 'curl shasum' },
-])('as root, $shell with $tools runs piko install agent', async (machine, { skip }) => {
+])('as root, the install script runs piko install agent under $shell with $tools', async (machine, { skip }) => {
   skip(!machine.tools.split(' ').every(pathOf), `apt-get install wget perl`)
   const { url, script } = await nodesOf(release().dir)
   const trust = `--connect.tls.root-cas=${authority.cert}`
@@ -209,20 +209,20 @@ test.for([
   })
 })
 
-test('among nodes of two builds, the script gets the file of its own node', async () => {
+test('when nodes run different builds, the install script retries until it gets the file matching its checksum', async () => {
   const { script } = await nodesOf(release().dir, release().dir)
   const { code, stderr } = await run(await script(), {})
   expect([code, stderr]).toEqual([0, expect.stringContaining('404')])
 })
 
 test.each([
-  ['a changed file', { isChanged: true }, 'does not have the SHA-256'],
-  ['an unknown authority', { args: [] }, 'add --connect.tls.root-cas'],
+  ['a checksum mismatch', { isChanged: true }, 'does not have the SHA-256'],
+  ['an unknown CA', { args: [] }, 'add --connect.tls.root-cas'],
   ['musl', { fakes: { ldd: 'echo musl libc >&2; exit 1' } }, 'no executable for linux-musl x64'],
-  ['another platform', { fakes: { uname: 'echo sun' } }, 'no executable for sun'],
-  ['no way to check', { tools: 'curl' }, 'install sha256sum'],
-  ['no way to download', { tools: 'sha256sum' }, 'install curl or wget'],
-])('the script runs nothing and leaves nothing with %s', async (_name, machine, text) => {
+  ['an unsupported platform', { fakes: { uname: 'echo sun' } }, 'no executable for sun'],
+  ['no checksum tool', { tools: 'curl' }, 'install sha256sum'],
+  ['no download tool', { tools: 'sha256sum' }, 'install curl or wget'],
+])('with %s, the install script fails without running anything or leaving files', async (_name, machine, text) => {
   const { dir } = release()
   if ('isChanged' in machine) fs.copyFileSync(join(release().dir, ARCHIVE), join(dir, ARCHIVE))
   const ended = await run(await (await nodesOf(dir)).script(), machine)
@@ -230,7 +230,7 @@ test.each([
   expect(ended).toMatchObject({ code: 1, stdout: '', stderr, left: [] })
 })
 
-test('a script that is cut off runs no command', () => {
+test('a truncated install script runs no command', () => {
   const cwd = folder()
   const script = installScript('https://piko.invalid', '').trimEnd()
   for (let i = 0; i < script.length; i++) {
@@ -247,7 +247,7 @@ test('a script that is cut off runs no command', () => {
   expect(traceOf('whole')).toMatch(/^\+/m)
 })
 
-test('without root, the script saves the bundle that the node runs, as it was built', async () => {
+test("without root, the install script saves the node's own bundle, identical to the original build", async () => {
   const { url, ports, script } = await balancer()
   // The first line that the image gives it.
   const program = join(folder(), 'piko.cjs')

@@ -52,7 +52,7 @@ function foreignAgent(url, joinKey) {
   }
 }
 
-test('an agent enrolls once, and needs no join key after all have restarted', async () => {
+test('an agent enrolls once, and needs no join key after both agent and node restart', async () => {
   const [nodeDir, agentDir] = [stateFolder(), stateFolder()]
   const service = await HttpService.start((_, response) => response.end('ok'))
   onTestFinished(async () => service.close())
@@ -78,7 +78,7 @@ test('an agent enrolls once, and needs no join key after all have restarted', as
   await run(await startEnrollingNode('n1', [`--state-dir=${nodeDir}`]))
 })
 
-test('a token permits listening on the endpoints of its agent, and nothing else', async () => {
+test("an enrolled agent's token only permits listening on that agent's endpoints", async () => {
   const node = await startEnrollingNode('n1', [`--proxy.auth.hmac-secret-key=${UPSTREAM_SECRET}`])
   const { url } = node
   const token = enrollAt(url, 'pump-1', await makeJoinKey(node))
@@ -91,7 +91,7 @@ test('a token permits listening on the endpoints of its agent, and nothing else'
   expect(await metricOf(node, 'piko_enrollment_requests_total{result="issued"}')).toBe(1)
 })
 
-test('a join key takes no other name, no enrolled one, and no endpoints of another', async () => {
+test("enrollment rejects names outside the join key's pattern, taken names, overlapping endpoints and spent keys", async () => {
   const node = await startEnrollingNode()
   const joinKey = await makeJoinKey(node, { uses: 2, listen: ['{name}*'] })
   const stateDir = stateFolder()
@@ -115,7 +115,7 @@ test('a join key takes no other name, no enrolled one, and no endpoints of anoth
   expect(await attempt('pump-1', await makeJoinKey(node))).toBe('enrolled')
 })
 
-test('agents that race at two nodes get each use and each name once', async () => {
+test("concurrent enrollments on two nodes never exceed a join key's uses or enroll a name twice", async () => {
   const nodes = await startEnrollingCluster(2)
   const single = await makeJoinKey(nodes[1])
   expect(await race(nodes, single, ['pump-a', 'pump-b'])).toEqual({ enrolled: 1, [USED_UP]: 1 })
@@ -125,7 +125,7 @@ test('agents that race at two nodes get each use and each name once', async () =
   expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
 })
 
-test.each(['n1', 'n2'])('the batch of a killed %s is finished before the next', async (nodeId) => {
+test.each(['n1', 'n2'])('an enrollment batch left unfinished by a killed node (%s) is completed before the next batch', async (nodeId) => {
   const node = await startEnrollingNode()
   const joinKey = await makeJoinKey(node)
   const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
@@ -143,7 +143,7 @@ test.each(['n1', 'n2'])('the batch of a killed %s is finished before the next', 
   expect(records.get(AGENT, 'pump-1')).toBeUndefined()
 })
 
-test('an agent waits for approval, and a removal ends its tunnels on all nodes', async () => {
+test('an agent connects only after approval, and removing it closes its tunnels on all nodes', async () => {
   const nodes = await startEnrollingCluster(2)
   const [{ api }, { url }] = nodes
   const [joinKey, stateDir] = [await makeJoinKey(nodes[0], { approve: true }), stateFolder()]
@@ -171,7 +171,7 @@ test('an agent waits for approval, and a removal ends its tunnels on all nodes',
   await eventually(async () => enrollAt(url, 'pump-1', fresh, stateDir)())
 })
 
-test('the join key gives the tenant, and a later tenant of that id gets no agent', async () => {
+test("an agent belongs to its join key's tenant, and does not carry over to a recreated tenant with the same id", async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const tenant = { body: { id: 'acme', auth: { hmac_secret_key: `${UPSTREAM_SECRET}-acme` } } }
@@ -197,7 +197,7 @@ test('the join key gives the tenant, and a later tenant of that id gets no agent
   expect(await outcomeOf(enrollAt(url, 'pump-2', joinKey))).toBe('403: unknown join key')
 })
 
-test('agents enroll at a shared proxy port', async () => {
+test('agents can enroll through the proxy port when upstream.share_proxy_port is set', async () => {
   const shared = ['--upstream.share-proxy-port=true', '--upstream.public-url=http://localhost']
   const node = await startEnrollingNode('n1', shared)
   const url = `http://localhost:${node.addresses.proxy.port}`
@@ -206,7 +206,7 @@ test('agents enroll at a shared proxy port', async () => {
   expect((await fetch(`${url}/piko/v1/enroll`)).headers.get('connection')).toBe('close')
 })
 
-test('a listener gets past a node of an older release, which refuses all it sends', async () => {
+test('an enrolling listener retries past a node of an older release that rejects its requests', async () => {
   const node = await startEnrollingNode()
   const older = createServer((request, response) => {
     const [status, error] = request.url.endsWith('enroll')
@@ -225,7 +225,7 @@ test('a listener gets past a node of an older release, which refuses all it send
   expect(turns).toEqual([])
 })
 
-test('wrong requests are refused, and many of them slow down only new agents', async () => {
+test('invalid enrollment requests are rejected, and a flood of them rate-limits only unenrolled agents', async () => {
   const node = await startEnrollingNode()
   const ask = foreignAgent(node.url, await makeJoinKey(node))
   expect(await ask()).toMatchObject({ status: 200, expires_in: 3_600 })
@@ -244,7 +244,7 @@ test('wrong requests are refused, and many of them slow down only new agents', a
   expect(await ask()).toMatchObject({ status: 200 })
 })
 
-test('a join key is refused where it cannot work, with the reason', async () => {
+test('creating a join key fails with a reason if its options are invalid or the node cannot enroll agents', async () => {
   const create = async (node, body = {}) =>
     (await new ApiClient(node).call('createJoinKey', { body: { names: 'pump-*', ...body } })).body
   expect((await create(await startServer(ENROLLING))).error).toMatch('needs state_dir or state_url')
@@ -270,7 +270,7 @@ test('a join key is refused where it cannot work, with the reason', async () => 
   }
 })
 
-test('the commands make a key, print tokens with it, and remove the agent', async () => {
+test('the CLI creates a join key, enrolls with it, lists it and removes the agent', async () => {
   const node = await startEnrollingNode()
   const ports = {
     PIKO_URL: node.url,

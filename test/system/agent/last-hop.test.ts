@@ -70,8 +70,8 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 describe.each([
   ['agent', byAgent],
   ['SDK', bySdk],
-])('%s', (_name, start) => {
-  test('rewrite sends the address of the service, and maps its redirects back', async () => {
+])('forwarding to a service with the %s', (_name, start) => {
+  test("Host rewriting sends the service's address as Host, and maps its redirects back to the public host", async () => {
     const addr = await listening()
     const { proxy } = await start(addr, { hostHeader: 'rewrite' })
     const upload = { method: 'PUT', headers: { host: 'a.example' } }
@@ -88,7 +88,7 @@ describe.each([
     }
   })
 
-  test('headers are set and removed, and a file gives its newest valid value', async () => {
+  test('headers can be set and removed, and a value read from a file follows changes to the file', async () => {
     const path = fileWith('first-secret\n')
     const { proxy, log } = await start(await listening(), {
       hostHeader: 'b.internal',
@@ -114,7 +114,7 @@ describe.each([
     expect(JSON.stringify(log.everything())).not.toContain('-secret')
   })
 
-  test('an upgrade reaches a Unix socket, and survives a client that disappears', async () => {
+  test('an upgrade reaches a service on a Unix socket, and a client reset does not break the listener', async () => {
     const server = createServer(echo).on('upgrade', ({ headers }, socket) => {
       socket.write(`HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n${headers.host}`)
       socket.on('error', () => {}).pipe(socket)
@@ -136,7 +136,7 @@ describe.each([
     expect((await send(proxy)).status).toBe(502)
   })
 
-  test('a listener that forwards to Piko itself ends in a 508', async () => {
+  test('a forwarding loop back into Piko is stopped with a 508', async () => {
     const server = createServer()
     const { proxy } = await start(await listening(server))
     let passes = 0
@@ -147,14 +147,14 @@ describe.each([
     expect([(await send(proxy)).status, passes]).toEqual([508, 10])
   })
 
-  test('a POST without a body has a length', async () => {
+  test('a POST without a body is forwarded with Content-Length: 0', async () => {
     const client = await dialPort((await start(await listening())).proxy)
     client.send(`POST / HTTP/1.1\r\n${TO}\r\n`)
     expect(JSON.parse((await client.message()).body)['content-length']).toBe('0')
   })
 })
 
-test('an HTTP/2 service gets the rewritten authority and its health check', async () => {
+test('an HTTP/2 service receives the rewritten :authority and the health checks', async () => {
   const server = createHttp2Server(echo)
   const checked = once(server, 'request')
   const addr = await listening(server)
@@ -169,13 +169,13 @@ test('an HTTP/2 service gets the rewritten authority and its health check', asyn
 test.each([
   [[404, 403, 403], 1],
   [[200, 403], 0],
-])('first responses %j bring %i hints about Host', async (statuses, count) => {
+])('first responses with the statuses %j make the agent log %i hints about the Host header', async (statuses, count) => {
   const { proxy, log } = await byAgent(await listening())
   for (const status of statuses) await send(proxy, { path: `/${status}` })
   expect(log.count(HOST_HINT)).toBe(count)
 })
 
-test('a reload applies a changed value of a header', async () => {
+test('a reload applies a changed request header value', async () => {
   const addr = await listening()
   const { proxy, upstream, agent } = await byAgent(addr, { requestHeaders: { set: { a: '1' } } })
   const settings = { addr, request_headers: { set: ['a: 2'] } }
@@ -191,7 +191,7 @@ test.each([
   [{ requestHeaders: { setFromFile: { a: fileWith('hidden\nb') } } }, /one line/],
   [{ requestHeaders: { setFromFile: { a: newPath('missing') } } }, /cannot be read/],
   [{ responseHeaders: { remove: ['Transfer-Encoding'] } }, /cannot be changed/],
-])('invalid settings are refused without their values: %#', async (options, message) => {
+])('invalid settings are rejected without printing their values (%#)', async (options, message) => {
   for (const start of [byAgent, bySdk]) {
     const error = await start('1', options).catch((thrown) => thrown)
     expect(error.message).toMatch(message)
@@ -199,6 +199,6 @@ test.each([
   }
 })
 
-test('a TCP listener refuses the settings of HTTP', async () => {
+test('a TCP listener rejects HTTP-only settings', async () => {
   await expect(byAgent('1', { protocol: 'tcp', hostHeader: 'rewrite' })).rejects.toThrow(/for http/)
 })

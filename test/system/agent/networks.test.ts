@@ -77,8 +77,8 @@ async function piko(args, input = '') {
   return { stdout, stderr, code }
 }
 
-describe.each(PLACEMENTS)('%s', (placement) => {
-  test('a target of the list is reached; another is a 403 that is no failure', async () => {
+describe.each(PLACEMENTS)('network agent on %s', (placement) => {
+  test('an allowlisted target is reachable; any other gets a 403 that does not count as an upstream failure', async () => {
     const [listed, other] = await Promise.all([startEcho(), startEcho()])
     const { owner, agent, url, open } = await startSite(placement, [listed.target])
     await expect(open(other.target)).rejects.toMatchObject({
@@ -97,7 +97,7 @@ describe.each(PLACEMENTS)('%s', (placement) => {
     expect(await metricOf(owner, 'piko_upstreams_declined_total')).toBe(0)
   })
 
-  test('a target that is down is a 502, and the network stays a choice', async () => {
+  test('an unreachable target gets 502, and the network agent stays in rotation', async () => {
     const [up, down] = await Promise.all([startEcho(), freeAddress()])
     const { owner, open } = await startSite(placement, ['127.0.0.1:*'])
     await expect(open(`127.0.0.1:${down.port}`)).rejects.toMatchObject({ status: 502 })
@@ -106,7 +106,7 @@ describe.each(PLACEMENTS)('%s', (placement) => {
     expect(await metricOf(owner, 'piko_upstreams_declined_total')).toBe(0)
   })
 
-  test('a network gets nothing without a target', async () => {
+  test('a network rejects connections and requests that have no target', async () => {
     const { target } = await startEcho()
     const { owner, entry, open } = await startSite(placement, [target])
     const message = expect.stringContaining('the endpoint is a network')
@@ -120,7 +120,7 @@ describe.each(PLACEMENTS)('%s', (placement) => {
     expect(await metricOf(owner, 'piko_upstreams_upstream_requests_total')).toBe(0)
   })
 
-  test('an ordinary listener gets nothing with a target', async () => {
+  test('an ordinary listener rejects connections that name a target', async () => {
     const echo = await startEcho()
     const { open } = await startNodes(placement, async (upstream) => startTcpAgent(upstream, echo))
     const message = expect.stringContaining('the endpoint is no network')
@@ -139,8 +139,8 @@ async function isAlive(connection) {
 
 test.each([
   ['alone', {}],
-  ['with another setting, while no node takes the new listener', { flags: ['--timeout=9s'] }],
-])('a list that changes %s ends only what it no longer permits', async (_, options) => {
+  ['and another setting, while the agent cannot reconnect,', { flags: ['--timeout=9s'] }],
+])('changing the allowlist %s closes only the connections that it no longer permits', async (_, options) => {
   const [kept, struck] = await Promise.all([startEcho(), startEcho()])
   const node = await startServer()
   const door = createServer((socket) =>
@@ -162,7 +162,7 @@ test.each([
   expect(struck.sockets).toHaveLength(1)
 })
 
-test('a network that leaves the file permits nothing from then on', async () => {
+test('removing a network from the config closes its connections immediately', async () => {
   const echo = await startEcho()
   const { owner, agent, open } = await startSite('one node', [echo.target])
   const ended = once((await open(echo.target)).resume(), 'error')
@@ -175,7 +175,7 @@ describe.each([
   ['one node', 1, []],
   ['two nodes', 2, []],
   ['two nodes with workers', 2, ['--workers=2']],
-])('replicas at %s', (_, count, flags) => {
+])('network agent replicas on %s', (_, count, flags) => {
   /** The standby gets a connection only after the first replica. */
   async function startReplicas(allow) {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
@@ -190,7 +190,7 @@ describe.each([
     return { upstream, first, standby, api, detail, open }
   }
 
-  test('a target that is down at one is tried at the other; a forbidden one is not', async () => {
+  test('an unreachable target is retried on the other replica, but a forbidden target is not', async () => {
     const [echo, down] = await Promise.all([startEcho(), freeAddress()])
     const { first, standby, open } = await startReplicas([`127.0.0.1:${down.port}`])
     const failures = ({ log }) => log.count('service unreachable')
@@ -200,7 +200,7 @@ describe.each([
     expect(echo.sockets).toEqual([])
   })
 
-  test('the API shows the lists as they are now, unless an agent withholds its own', async () => {
+  test('the API shows the current allowlists, unless an agent withholds its list', async () => {
     const { upstream, first, api, detail } = await startReplicas(['db.test:1'])
     await expect
       .poll(async () => api.get('listEndpoints'))
@@ -217,7 +217,7 @@ describe.each([
   })
 })
 
-test('a token narrows the targets, also under a rule, and names the caller', async () => {
+test("a token's targets restrict what it can dial, with or without an access rule, and the agent logs the caller", async () => {
   const [first, second] = await Promise.all([startEcho(), startEcho()])
   const key = randomBytes(32).toString('hex')
   const created = ['token', 'create', '--key', key, '--sub', 'alice', '--targets', first.target]
@@ -237,7 +237,7 @@ test('a token narrows the targets, also under a rule, and names the caller', asy
   expect(second.sockets).toEqual([])
 })
 
-test('server doctor warns of a network that is open, and a rule closes it', async () => {
+test('server doctor warns about a network that is open to everyone, until an access rule protects it', async () => {
   const { target } = await startEcho()
   const { entry } = await startSite('one node', [target])
   const doctor = await piko(['server', 'doctor', '--server.url', urlOf(entry.addresses.admin)])
@@ -255,7 +255,7 @@ test('server doctor warns of a network that is open, and a rule closes it', asyn
   }
 })
 
-test('neither a dial nor an agent uses a server that does not know targets', async () => {
+test('dials and network agents refuse to use a server that does not support targets', async () => {
   const older = new WebSocketServer({ host: '127.0.0.1', port: 0 })
   onTestFinished(() => older.close())
   older.on('connection', (socket) => socket.on('error', () => {}))
@@ -267,7 +267,7 @@ test('neither a dial nor an agent uses a server that does not know targets', asy
   expect(agent.isReady).toBe(false)
 })
 
-test('forward socks: bytes and the end may follow a request at once', async () => {
+test('forward socks: data and a half-close may be pipelined directly after the SOCKS or CONNECT request', async () => {
   const [listed, other] = await Promise.all([startEcho(), startEcho()])
   const { url } = await startSite('one node', [listed.target])
   const forward = new RunningProgram([BUNDLE, 'forward', 'socks', '0', ENDPOINT], { PIKO_URL: url })
@@ -287,7 +287,7 @@ test('forward socks: bytes and the end may follow a request at once', async () =
   expect(other.sockets).toEqual([])
 })
 
-test('forward stdio: carries every byte, and says why it cannot', async () => {
+test('forward stdio: relays every byte, and exits with an error when the dial or the connection fails', async () => {
   const [echo, node] = await Promise.all([startEcho(), startServer()])
   const stdio = ['forward', 'stdio', ENDPOINT, '--connect.url', urlOf(node.addresses.proxy)]
   const none = await piko(stdio)
@@ -310,7 +310,7 @@ test.each([
   ['agent network site-a --allow 10.0.0.7/24:22', 'its first address'],
   ['forward socks 0.0.0.0:0 site-a', 'loopback only'],
   ['forward tcp 0 site-a --target 10.7:22', 'invalid target'],
-])('piko %s is refused', async (line, problem) => {
+])('piko %s is rejected with exit code 2', async (line, problem) => {
   const stderr = expect.stringContaining(problem)
   expect(await piko(line.split(' '))).toMatchObject({ code: 2, stderr })
 })

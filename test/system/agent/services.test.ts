@@ -102,8 +102,8 @@ describe.each([
   ['at the node of the agent', 1, []],
   ['relayed', 2, []],
   ['relayed, with workers', 2, ['--workers=2']],
-])('%s', (_, count, flags) => {
-  test('services carry requests, WebSockets and TCP, each to its own target', async () => {
+])('network services (%s)', (_, count, flags) => {
+  test('network services carry HTTP, WebSocket and TCP traffic, each to its own target', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
     const entry = nodes.at(-1)
     const { api, ask, put, online } = clientOf(entry)
@@ -147,7 +147,7 @@ describe.each([
     await expect.poll(async () => api.get('getCluster')).toMatchObject({ endpoints: 4, tunnels: 1 })
   })
 
-  test('a target that is down or not allowed fails alone', async () => {
+  test('a service whose target is down or not allowlisted fails without affecting other services', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
     const { ask, put, online, stateOf } = clientOf(nodes.at(-1))
     const [wiki, other, down] = await Promise.all([startWeb('wiki'), startWeb('x'), freeAddress()])
@@ -162,7 +162,7 @@ describe.each([
     expect(other.requests).toEqual([])
   })
 
-  test('a kept connection ends with its service, its version and its entry in allow', async () => {
+  test('a pooled connection is closed when its service is changed or deleted, or its target leaves the allowlist', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
     const { api, ask, put, stateOf } = clientOf(nodes.at(-1))
     const { upstream } = nodes[0].addresses
@@ -199,7 +199,7 @@ describe.each([
     await third.closed
   })
 
-  test('a login by NTLM stays with its client, and ends with its service', async () => {
+  test('an NTLM-authenticated connection is pinned to its client, and is closed when its service changes', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
     const { api, ask, put } = clientOf(nodes.at(-1))
     const [iis, next] = await Promise.all([NtlmService.start(), startWeb('next')])
@@ -233,7 +233,7 @@ describe.each([
     await expect.poll(() => iis.connectionOf('alice')).toBeUndefined()
   })
 
-  test('a service whose target one replica forbids is online, and says so', async () => {
+  test('a service whose target is forbidden by one replica stays online, and reports the denial', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
     const { put, stateOf } = clientOf(nodes.at(-1))
     await put('wiki', await startWeb('wiki'))
@@ -244,7 +244,7 @@ describe.each([
   })
 })
 
-test('a service follows its record and its agent', async () => {
+test("a service's state and routing follow changes to its record, its access rules and its agent", async () => {
   const node = await startServer()
   const { api, ask, put, stateOf, online } = clientOf(node)
   const [first, second] = await Promise.all([startWeb('first'), startWeb('second')])
@@ -272,7 +272,7 @@ test('a service follows its record and its agent', async () => {
   await expect.poll(async () => stateOf('wiki')).toBe(NO_AGENT)
 })
 
-test('the certificate of an https target is verified, unless the service waives that', async () => {
+test("an HTTPS target's certificate is verified, unless the service sets insecure_skip_verify", async () => {
   const node = await startServer()
   const { ask, put, stateOf } = clientOf(node)
   const secure = await startSecure()
@@ -290,7 +290,7 @@ test('the certificate of an https target is verified, unless the service waives 
   }
 })
 
-test('kept connections end with the last tunnel of their agent', async () => {
+test('pooled connections are closed when their agent loses its last tunnel', async () => {
   const node = await startServer()
   const { ask, put } = clientOf(node)
   const secure = await startSecure()
@@ -302,7 +302,7 @@ test('kept connections end with the last tunnel of their agent', async () => {
   await expect.poll(() => secure.open.size).toBe(0)
 })
 
-test('of two nodes that create one name at once, one does', async () => {
+test('when several nodes create the same service name concurrently, exactly one succeeds', async () => {
   const apis = (await startCluster(3, { flags: SECRET })).map((node) => new ApiClient(node))
   for (const id of ['a', 'b', 'c', 'd', 'e']) {
     const responses = await Promise.all(
@@ -317,7 +317,7 @@ test('of two nodes that create one name at once, one does', async () => {
   }
 })
 
-test('a service is back after a restart of its node', async () => {
+test('a service survives a restart of its node', async () => {
   const flags = ['--state-dir', stateFolder()]
   const wiki = await startWeb('wiki')
   const before = await startServer(flags)
@@ -328,7 +328,7 @@ test('a service is back after a restart of its node', async () => {
   await expect.poll(async () => clientOf(node).ask('wiki')).toBe('200 wiki GET /')
 })
 
-test('no ordinary listener serves a service, under either name', async () => {
+test("an ordinary listener can neither act as a service's network nor register the service's name", async () => {
   const node = await startServer()
   const { api, put, stateOf } = clientOf(node)
   const echo = await startEcho()
@@ -340,7 +340,7 @@ test('no ordinary listener serves a service, under either name', async () => {
   await expect(listen('db', { url })).rejects.toThrow(/409.*a service has the name/)
 })
 
-test('a mistaken service is refused with the reason', async () => {
+test('an invalid service definition is rejected with the reason', async () => {
   const node = await startServer()
   const { api } = clientOf(node)
   await startTcpAgent(node.addresses.upstream, await startEcho())
@@ -379,7 +379,7 @@ test('a mistaken service is refused with the reason', async () => {
   expect(await api.get('listServices')).toMatchObject({ services: [db] })
 })
 
-test('piko admin service creates, replaces and deletes one', async () => {
+test('piko admin service creates, replaces and deletes a service', async () => {
   const node = await startServer()
   const said = async (line) => {
     const { stdout, stderr } = await runPiko(`${line} ${atNode(node)}`)

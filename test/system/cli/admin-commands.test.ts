@@ -20,7 +20,7 @@ async function piko(node: RunningServer, line: string) {
   return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
 }
 
-test('piko admin acts on any node of a cluster, and piko status shows it', async () => {
+test('piko admin commands act on any node of a cluster, and piko status shows the result', async () => {
   const [first, second] = (await startCluster(2, {
     flags: ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes'],
   })) as [ClusterMember, ClusterMember]
@@ -66,13 +66,13 @@ test('piko admin acts on any node of a cluster, and piko status shows it', async
   expect(await done('admin unrevoke sub:a/b')).toEqual({ durable: false })
 })
 
-test('piko admin does not warn of a change that is on a disk', async () => {
+test('piko admin prints no durability warning for a change that was persisted', async () => {
   const node = await startServer(['--state-dir', stateFolder()])
   const blocked = { code: 0, stderr: '', result: { durable: true } }
   expect(await piko(node, 'admin block shop')).toMatchObject(blocked)
 })
 
-test('piko admin names the nodes that lack a change', async () => {
+test('piko admin warns about nodes that have not received a change', async () => {
   const secret = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
   const n1 = await startServer([secret, '--state-dir', stateFolder()])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
@@ -86,7 +86,7 @@ test('piko admin names the nodes that lack a change', async () => {
   })
 })
 
-test('piko admin says why an action failed', async () => {
+test('piko admin explains why an action failed', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
   const failure = async (line: string) => {
@@ -111,7 +111,7 @@ test('piko admin says why an action failed', async () => {
   expect(await failure('admin revoke')).toEqual([2, 'piko: give either --jti or --sub\n'])
 })
 
-test('piko admin says that a port has no API, or is another one', async () => {
+test('piko admin explains when --server.url points at a port other than the admin port', async () => {
   const { addresses, ...node } = await startServer()
   const proxy = { ...node, addresses: { ...addresses, admin: addresses.upstream } }
   const { stderr } = await piko(proxy, 'admin drain local')

@@ -38,7 +38,7 @@ test.each([
   [['agent', 'start'], '--config.path'],
   [['forward'], '  forward tcp  '],
   [['forward', 'tcp'], 'piko forward tcp <addr> <endpoint> [flags]'],
-])('piko %j --help explains itself', async (words, text) => {
+])("piko %j --help prints the command's help", async (words, text) => {
   const { code, stdout, stderr } = await runPiko([...words, '--help'])
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
   expect(stdout).toContain(text)
@@ -51,12 +51,12 @@ test('--version shows the version', async () => {
   expect(stdout).toMatch(/^piko \d+\.\d+\.\d+ \([0-9a-f]{12}(-changed)?\)\n$/)
 })
 
-test('a mistake ends the process with exit code 2, and a hint on standard error', async () => {
+test('a mistyped command exits with code 2 and prints a suggestion to stderr', async () => {
   const { code, stdout, stderr } = await piko('serer').ended
   expect([code, stdout, stderr]).toEqual([2, '', expect.stringContaining('piko server')])
 })
 
-test('a token on the command line is not what the process list shows', async () => {
+test('a token passed on the command line is masked in the process list', async () => {
   const server = ['--connect.url', 'http://127.0.0.1:1']
   const agent = piko('agent', 'http', 'e', '1', '--connect.token', 'hunter2', ...server)
   await agent.line(/"msg":"disconnected"/)
@@ -65,7 +65,7 @@ test('a token on the command line is not what the process list shows', async () 
   expect(shown).not.toContain('hunter2')
 })
 
-test('the first documents’ way to name several endpoints works', async () => {
+test('the legacy --endpoints flag registers several endpoints', async () => {
   const server = startServer()
   const port = Number((await server.line(/"upstream-port":(\d+)/))[1])
   const endpoints = ['--endpoints', 'a/localhost:4000,b/4001', '--endpoints', 'c/http://localhost']
@@ -87,7 +87,7 @@ test.each([
   [['forward', 'tcp', '7000'], '<endpoint>'],
   [['forward', 'tcp', 'nowhere', 'my-endpoint'], 'nowhere'],
   [['forward', 'start'], 'no ports configured'],
-])('piko %j is refused with a hint and exit code 2', async (args, hint) => {
+])('piko %j is rejected with a hint and exit code 2', async (args, hint) => {
   const { code, stdout, stderr } = await runPiko(args)
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   expect(stderr).toContain(hint)
@@ -95,18 +95,18 @@ test.each([
 
 test.each([
   ['a mistyped key', ['server'], 'proxy:\n  timout: 30s\n', /^FILE:2:3: proxy: unknown key/],
-  ['no YAML', ['server'], 'proxy: [\n', /^FILE:\d+:\d+: /],
-  ['bytes', ['agent', 'start'], Buffer.of(0, 159, 146, 150), /^FILE/],
-  ['nothing', ['forward', 'start'], '', /^FILE/],
+  ['invalid YAML', ['server'], 'proxy: [\n', /^FILE:\d+:\d+: /],
+  ['binary data', ['agent', 'start'], Buffer.of(0, 159, 146, 150), /^FILE/],
+  ['no content', ['forward', 'start'], '', /^FILE/],
   ['an alias bomb', ['server'], ALIAS_BOMB, /^FILE/],
   [
-    'two keys',
+    'both an HMAC key and a JWKS',
     ['server'],
     'upstream: { auth: { hmac_secret_key: hunter2, jwks: { endpoint: https://id } } }\n',
     /^FILE:1:13: upstream: auth: no other verification key/,
   ],
-  ['a key of every object', ['server'], '__proto__: { a: 1 }\n', /^FILE:1:1: unknown key/],
-])('a file with %s is refused at its place, with exit code 2', async (_what, words, text, says) => {
+  ['a __proto__ key', ['server'], '__proto__: { a: 1 }\n', /^FILE:1:1: unknown key/],
+])('a config file with %s is rejected with its location and exit code 2', async (_what, words, text, says) => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-cli-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'piko.yaml')
@@ -117,7 +117,7 @@ test.each([
   expect(stderr).not.toMatch(/hunter2|^ +at |node:internal/m)
 })
 
-test('a port that is taken is named, with exit code 1', async () => {
+test('a port that is already in use is reported, with exit code 1', async () => {
   const taken = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void taken.close())
   await once(taken, 'listening')
@@ -127,13 +127,13 @@ test('a port that is taken is named, with exit code 1', async () => {
   expect(stderr).toContain(`port ${port} is already in use`)
 })
 
-test.each(['SIGINT', 'SIGTERM'] as const)('%s ends a node with exit code 0', async (signal) => {
+test.each(['SIGINT', 'SIGTERM'] as const)('%s stops a node with exit code 0', async (signal) => {
   const server = startServer()
   await server.line(/"msg":"node started"/)
   expect(await server.stop(signal)).toMatchObject({ code: 0 })
 })
 
-test('an agent comes back after its node was killed, and ends with exit code 0', async () => {
+test('an agent reconnects after its node is killed and restarted, and exits with code 0 on SIGTERM', async () => {
   const first = startServer()
   const port = Number((await first.line(/"upstream-port":(\d+)/))[1])
   const agent = piko('agent', 'http', 'e', '1', `--connect.url=http://127.0.0.1:${port}`)

@@ -29,7 +29,7 @@ const filesOf = (folder) =>
 const waits = async (enrollment) =>
   eventually(async () => expect(enrollment()).rejects.toThrow('waits for the approval'))
 
-test('the doctor follows an agent through its life, and changes nothing', async () => {
+test('piko doctor reports each enrollment state of an agent, without changing any state', async () => {
   const node = await startEnrollingNode()
   const { api, url } = node
   const joinKey = await makeJoinKey(node, { approve: true, reenroll: 'approve', uses: 5 })
@@ -73,7 +73,7 @@ test('the doctor follows an agent through its life, and changes nothing', async 
   expect(await examine(reimaged)).toContain('error enrollment: not enrolled any more')
 })
 
-test('the doctor sees a forgotten agent wait, and does not make it wait', async () => {
+test('piko doctor reports that a forgotten agent is pending, but does not add it to the pending list', async () => {
   const [before, { url, api }] = await Promise.all([startEnrollingNode(), startEnrollingNode('n2')])
   const stateDir = stateFolder()
   await enrollAt(before.url, 'pump-1', await makeJoinKey(before), stateDir)()
@@ -86,7 +86,7 @@ test('the doctor sees a forgotten agent wait, and does not make it wait', async 
   expect(await doctor(settings, ['pump-1'])).toMatch(/waiting: .* has forgotten it/)
 })
 
-test('the doctor dials a target only if the list allows it', async () => {
+test('piko doctor dials a target only if the allowlist permits it', async () => {
   const url = `http://127.0.0.1:${(await startServer()).addresses.upstream.port}`
   const [open, other, closed] = await Promise.all([1, 2, 3].map(async () => RawService.start()))
   onTestFinished(async () => void (await Promise.all([open.close(), other.close()])))

@@ -71,7 +71,7 @@ async function nodeWith(flags: readonly string[]): Promise<{ node: RunningServer
   return { node, url: urlOf(node.addresses.upstream.port) }
 }
 
-test('piko doctor: without a fault every check succeeds, and nothing is left', async () => {
+test('piko doctor: every check passes on a healthy setup, and no endpoint is registered', async () => {
   const { node, url } = await nodeWith([])
   const { code, results } = await doctor(await startService(), ['--connect.url', url])
   expect(Object.values(results).filter(({ status }) => status !== 'ok')).toEqual([])
@@ -92,25 +92,25 @@ test('piko doctor: without a fault every check succeeds, and nothing is left', a
   expect(JSON.stringify(node.log.everything())).not.toContain('orders')
 })
 
-test('piko doctor finds a host name without an address', async () => {
+test('piko doctor detects a hostname that does not resolve', async () => {
   const check = { check: 'dns', detail: /piko\.invalid/, advice: /check the host name/ }
   expect(await failureOf(['--connect.url', 'http://piko.invalid:8001'])).toEqual(failure(check))
 })
 
-test('piko doctor finds a closed port', async () => {
+test('piko doctor detects a closed port', async () => {
   const closed = await RawService.start()
   await closed.close()
   const check = { check: 'tcp', detail: /refuses the connection/, advice: /start the program/ }
   expect(await failureOf(['--connect.url', urlOf(closed.port)])).toEqual(failure(check))
 })
 
-test('piko doctor finds a port that accepts connections and never responds', async () => {
+test('piko doctor detects a port that accepts connections but never responds', async () => {
   const { port } = await startService()
   const check = { check: 'http', detail: /no response within 2s/, advice: /not an HTTP port/ }
   expect(await failureOf(['--connect.url', urlOf(port)], '2s')).toEqual(failure(check))
 })
 
-test('piko doctor finds an HTTP proxy that refuses to connect', async () => {
+test('piko doctor detects an HTTP proxy that rejects CONNECT', async () => {
   const proxy = createServer((_request, response) => void response.writeHead(405).end())
   proxy.on('connect', (_request, socket) => socket.end('HTTP/1.1 407 Log in\r\n\r\n'))
   const proxyUrl = await listening(proxy)
@@ -118,7 +118,7 @@ test('piko doctor finds an HTTP proxy that refuses to connect', async () => {
   expect(await failureOf(flags)).toEqual(failure({ check: 'http', detail: /407/, advice: /proxy/ }))
 })
 
-test('piko doctor finds a certificate of an unknown authority', async () => {
+test('piko doctor detects a certificate signed by an unknown CA', async () => {
   const { cert, key } = new TestAuthority().issue()
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
   const url = urlOf(node.addresses.upstream.port, 'https')
@@ -126,7 +126,7 @@ test('piko doctor finds a certificate of an unknown authority', async () => {
   expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
 })
 
-test('piko doctor finds an expired certificate', async () => {
+test('piko doctor detects an expired certificate', async () => {
   const authority = new TestAuthority()
   const { cert, key } = authority.issue({ expired: true })
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
@@ -137,7 +137,7 @@ test('piko doctor finds an expired certificate', async () => {
   )
 })
 
-test('piko doctor accepts a fresh certificate that lasts two days', async () => {
+test('piko doctor accepts a newly issued certificate with a two-day lifetime', async () => {
   const authority = new TestAuthority()
   const { cert, key } = authority.issue()
   const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
@@ -146,7 +146,7 @@ test('piko doctor accepts a fresh certificate that lasts two days', async () => 
   expect(await failureOf(flags)).toEqual([0])
 })
 
-test('piko doctor finds a clock that is wrong', async () => {
+test('piko doctor detects clock skew', async () => {
   const late: RequestListener = (_request, response) => {
     response.writeHead(426, { date: new Date(Date.now() - 600_000).toUTCString() }).end()
   }
@@ -156,14 +156,14 @@ test('piko doctor finds a clock that is wrong', async () => {
   )
 })
 
-test('piko doctor finds a URL that leads to another port of the node', async () => {
+test('piko doctor detects a URL that points at the proxy port instead of the upstream port', async () => {
   const { node } = await nodeWith([])
   const url = urlOf(node.addresses.proxy.port)
   const check = { check: 'port', detail: /is the proxy port/, advice: /to its upstream port/ }
   expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
 })
 
-test('piko doctor finds a missing, an expired and an insufficient token', async () => {
+test('piko doctor detects a missing token, an expired token and a token that does not permit the endpoint', async () => {
   const key = makeSigningKey('HS256')
   const { url } = await nodeWith(['--upstream.auth.hmac-secret-key', key.verifier])
   const at = ['--connect.url', url]
@@ -177,7 +177,7 @@ test('piko doctor finds a missing, an expired and an insufficient token', async 
   expect(await failureOf([...at, '--connect.token', other])).toEqual(failure(narrow))
 })
 
-test('piko doctor finds a load balancer that does not pass on upgrades', async () => {
+test('piko doctor detects a load balancer that does not forward WebSocket upgrades', async () => {
   const { node } = await nodeWith([])
   const respond = async (...[{ url }, response]: Parameters<RequestListener>): Promise<void> => {
     const upstream = await fetch(`http://127.0.0.1:${node.addresses.upstream.port}${url}`)
@@ -190,7 +190,7 @@ test('piko doctor finds a load balancer that does not pass on upgrades', async (
   )
 })
 
-test('piko doctor finds a network that drops full packets', async () => {
+test('piko doctor detects a network path that drops full-size packets (MTU)', async () => {
   const { node } = await nodeWith([])
   const relay = createTcpServer((client) => {
     const upstream = connect(node.addresses.upstream.port, '127.0.0.1')
@@ -207,7 +207,7 @@ test('piko doctor finds a network that drops full packets', async () => {
   expect(await failureOf(['--connect.url', await listening(relay)], '2s')).toEqual(failure(check))
 })
 
-test('piko doctor finds a service that does not run', async () => {
+test('piko doctor detects a local service that is not running', async () => {
   const { url } = await nodeWith([])
   const service = await RawService.start()
   await service.close()
@@ -218,7 +218,7 @@ test('piko doctor finds a service that does not run', async () => {
   expect(results['service']?.advice).toContain('start the program that should listen there')
 })
 
-test('piko doctor does not blame the token for the proxy port', async () => {
+test('piko doctor reports the wrong port, not a bad token, when the URL points at a proxy port with auth', async () => {
   const { node } = await nodeWith(['--proxy.auth.hmac-secret-key', 'k'.repeat(32)])
   const token = await signToken(makeSigningKey('HS256'))
   const flags = ['--connect.url', urlOf(node.addresses.proxy.port), '--connect.token', token]
@@ -226,7 +226,7 @@ test('piko doctor does not blame the token for the proxy port', async () => {
   expect(await failureOf(flags)).toEqual(failure(check))
 })
 
-test('piko doctor does not call a token accepted that the node cannot check', async () => {
+test('piko doctor reports a token error when the node cannot load its JWKS', async () => {
   const keys = await listening(createServer((_request, response) => response.writeHead(500).end()))
   const { url } = await nodeWith(['--upstream.auth.jwks.endpoint', keys])
   const flags = ['--connect.url', url, '--connect.token', await signToken(makeSigningKey('ES256'))]
@@ -234,7 +234,7 @@ test('piko doctor does not call a token accepted that the node cannot check', as
   expect(await failureOf(flags)).toEqual(failure(check))
 })
 
-test('piko doctor does not blame a load balancer for a blocked endpoint', async () => {
+test('piko doctor attributes a blocked endpoint to the node, not to a load balancer', async () => {
   const { node, url } = await nodeWith([])
   await new ApiClient(node).get('blockEndpoint', { params: { id: 'orders' } })
   const check = { check: 'tunnel', detail: /takes no tunnel.*blocked/, advice: /^the node/ }

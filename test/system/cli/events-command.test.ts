@@ -38,7 +38,7 @@ test('piko status events shows past events', async () => {
   expect(JSON.parse(json.stdout)).toEqual({ events: [] })
 })
 
-test('piko status events --follow prints events as they come, in every format', async () => {
+test('piko status events --follow prints events as they arrive, in every output format', async () => {
   const node = await startNode()
   const programs = ['json', 'yaml', 'table'].map((format) => follow(node, format))
   const [json, yaml, table] = programs as [RunningProgram, RunningProgram, RunningProgram]
@@ -53,7 +53,7 @@ test('piko status events --follow prints events as they come, in every format', 
   expect(parse((await yaml.stop('SIGTERM')).stdout)).toMatchObject({ events })
 })
 
-test('piko status events --follow ends with the program that reads it', async () => {
+test('piko status events --follow exits cleanly when its stdout is closed', async () => {
   const node = await startNode()
   const program = follow(node, 'json')
   await program.line(/orders/)
@@ -62,7 +62,7 @@ test('piko status events --follow ends with the program that reads it', async ()
   expect(await program.ended).toMatchObject({ code: 0, stderr: '' })
 })
 
-test('piko status events --follow says why it cannot begin', async () => {
+test('piko status events --follow explains an unknown event type or a wrong port', async () => {
   const node = await startServer()
   const unknown = await piko(node, 'status events --follow --types endpoint.off')
   expect(unknown.stderr).toMatch(/failed to get events: .*endpoint\.offline/)

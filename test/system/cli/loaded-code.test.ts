@@ -37,12 +37,12 @@ async function expectLoads(args, { kilobytesMax, without }) {
   return stdout
 }
 
-test('piko --version loads no settings, and nothing of the network', async () => {
+test('piko --version loads no config or networking code', async () => {
   const without = [...OF_PROGRAMS, 'crypto', 'http', 'tls']
   expect(await expectLoads(['--version'], { kilobytesMax: 30, without })).toMatch(/^piko \d/)
 })
 
-test('piko forward stdio loads no node, no agent and no YAML', async () => {
+test('piko forward stdio loads no server, agent or YAML code', async () => {
   const [node, service] = await Promise.all([startServer(), RawService.start()])
   onTestFinished(async () => service.close())
   await startTcpAgent(node.addresses.upstream, service)
@@ -52,14 +52,14 @@ test('piko forward stdio loads no node, no agent and no YAML', async () => {
   expect(await expectLoads(args, { kilobytesMax: 200, without: OF_PROGRAMS })).toBe('hi\n')
 })
 
-test('piko status loads no node and no agent', async () => {
+test('piko status loads no server or agent code', async () => {
   const { addresses } = await startServer()
   const args = ['status', 'endpoints', '--server.url', `http://127.0.0.1:${addresses.admin.port}`]
   const printed = await expectLoads(args, { kilobytesMax: 400, without: OF_PROGRAMS })
   expect(printed).toBe('endpoints: []\n')
 })
 
-test('piko --help loads every command, but not the programs that they run', async () => {
+test("piko --help loads every command definition, but not the commands' implementations", async () => {
   const printed = await expectLoads(['--help'], { kilobytesMax: 850, without: ['worker_threads'] })
   expect(printed).toContain('Commands:')
 })

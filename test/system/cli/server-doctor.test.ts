@@ -37,14 +37,14 @@ async function startPair(flags: readonly string[]): Promise<RunningServer> {
   return n1
 }
 
-test('piko server doctor finds a node without lasting storage', async () => {
+test('piko server doctor warns about a node without persistent storage', async () => {
   const { code, found } = await findings(await startServer(['--cluster.node-id', 'n1']))
   const detail = expect.stringMatching(/^n1: no state_dir/)
   expect(found).toEqual([expect.objectContaining({ check: 'storage', status: 'warning', detail })])
   expect(code).toBe(0)
 })
 
-test('piko server doctor: a cluster without a fault has no finding', async () => {
+test('piko server doctor reports nothing for a healthy cluster', async () => {
   const secret = ['--cluster.secret', 's'.repeat(32)]
   const n1 = await startPair(secret)
   const { code, found, stdout } = await findings(n1)
@@ -54,7 +54,7 @@ test('piko server doctor: a cluster without a fault has no finding', async () =>
 
 test.each([
   {
-    fault: 'a port without keys',
+    fault: 'an exposed port without auth',
     flags: ['--proxy.bind-addr', '0.0.0.0:0'],
     found: { check: 'ports', status: 'warning', detail: /the proxy port is open.*set proxy\.auth/ },
   },
@@ -73,7 +73,7 @@ test.each([
     flags: ['--upstream.auth.hmac-secret-key', 'my-short-key'],
     found: { check: 'keys', status: 'error', detail: /upstream\.auth has 12 bytes/ },
   },
-])('piko server doctor finds $fault', async ({ flags, found: { detail, ...expected } }) => {
+])('piko server doctor detects $fault', async ({ flags, found: { detail, ...expected } }) => {
   const { code, found, stdout } = await findings(await startLasting(flags))
   expect(found).toEqual([
     expect.objectContaining({ ...expected, detail: expect.stringMatching(detail) }),
@@ -82,7 +82,7 @@ test.each([
   expect(stdout).not.toContain('my-short-key')
 })
 
-test('piko server doctor finds gaps in the rules and tenants that the API made', async () => {
+test('piko server doctor detects security gaps in access rules and tenants created through the API', async () => {
   const node = await startLasting(['--proxy.trusted-proxies=10.0.0.0/24'])
   const api = new ApiClient(node)
   const rule = { endpoint: '*', allow: ['public'], networks: ['10.0.0.0/8'] }
@@ -97,7 +97,7 @@ test('piko server doctor finds gaps in the rules and tenants that the API made',
   expect(code).toBe(0)
 })
 
-test('piko server doctor finds a certificate that expires soon, and one that expired', async () => {
+test('piko server doctor detects expiring and expired certificates', async () => {
   const authority = new TestAuthority()
   for (const expired of [false, true]) {
     const { cert, key } = authority.issue({ expired, daysLeft: 2 })
@@ -110,7 +110,7 @@ test('piko server doctor finds a certificate that expires soon, and one that exp
   }
 })
 
-test('piko server doctor finds a node that another one does not see', async () => {
+test('piko server doctor detects a node that a peer cannot reach', async () => {
   const n1 = await startLasting(['--cluster.node-id', 'n1'])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [join])
@@ -123,7 +123,7 @@ test('piko server doctor finds a node that another one does not see', async () =
   expect(code).toBe(1)
 })
 
-test('piko server doctor finds an admin address that leads to another node', async () => {
+test('piko server doctor detects an advertised admin address that points at another node', async () => {
   const n1 = await startLasting(['--cluster.node-id', 'n1'])
   const { admin, gossip } = n1.addresses
   const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', formatHostPort(admin)]
@@ -136,9 +136,9 @@ test('piko server doctor finds an admin address that leads to another node', asy
 })
 
 test.each([
-  ['that of the first node', async (own: string) => own, 'leads to another node'],
+  ["the local node's own", async (own: string) => own, 'leads to another node'],
   ['closed', async () => formatHostPort(await freeAddress()), 'bad status: 502'],
-])('an admin port on loopback that is %s: no --forward, but a doctor', async (_, address, why) => {
+])("when a peer's loopback admin address is %s, --forward fails but doctor still gets its report", async (_, address, why) => {
   const secret = ['--cluster.secret', 's'.repeat(32)]
   const n1 = await startLasting([...secret, '--cluster.node-id', 'n1'])
   const own = formatHostPort(n1.addresses.admin)
@@ -154,7 +154,7 @@ test.each([
   expect((await findings(n1)).found).toEqual([expect.objectContaining({ detail })])
 })
 
-test('piko server doctor skips what nodes of older versions do not report', async () => {
+test('piko server doctor skips the checks that older nodes do not support', async () => {
   const node = { id: 'n1', status: 'active' }
   const older = createServer(({ url }, response) => {
     const page = { '/status/cluster/nodes': [node], '/status/cluster/nodes/local': node }[url ?? '']
@@ -168,7 +168,7 @@ test('piko server doctor skips what nodes of older versions do not report', asyn
   expect(code).toBe(0)
 })
 
-test('piko server doctor needs the token of the admin port, and passes it on', async () => {
+test('piko server doctor requires the admin token, and uses it for every node', async () => {
   const key = makeSigningKey('HS256')
   const n1 = await startPair(['--admin.auth.hmac-secret-key', key.verifier])
   const refused = await findings(n1)

@@ -23,7 +23,7 @@ async function answeringService(): Promise<HttpService> {
   return service
 }
 
-test('proxy.http.idle_timeout closes a connection that sends no further request', async () => {
+test('proxy.http.idle_timeout closes an idle keep-alive connection', async () => {
   const piko = await startPiko({
     service: await answeringService(),
     serverFlags: ['--proxy.http.idle-timeout', '50ms'],
@@ -34,7 +34,7 @@ test('proxy.http.idle_timeout closes a connection that sends no further request'
   expect(await client.rest()).toBe('')
 })
 
-test('advertised addresses and the prefix of the id are what others are told', async () => {
+test('advertise_addr and node_id_prefix set the addresses and id that a node reports', async () => {
   const piko = await startPiko({
     service: await answeringService(),
     serverFlags: [
@@ -51,7 +51,7 @@ test('advertised addresses and the prefix of the id are what others are told', a
   })
 })
 
-test('http_client.max_idle_conns is how many connections to the service wait', async () => {
+test('http_client.max_idle_conns limits the idle connections to the service', async () => {
   const { piko, service } = await pikoWithRawService({
     agentFlags: ['--http-client.max-idle-conns', '1'],
   })
@@ -69,7 +69,7 @@ test('http_client.max_idle_conns is how many connections to the service wait', a
   expect(service.accepted).toBe(2)
 })
 
-test('http_client.idle_conn_timeout is how long they wait', async () => {
+test('http_client.idle_conn_timeout closes an idle connection to the service', async () => {
   const { piko, service } = await pikoWithRawService({
     agentFlags: ['--http-client.idle-conn-timeout', '50ms'],
   })
@@ -119,7 +119,7 @@ test.each([
   ['--log.level=error', '--proxy.access-log.level=debug', { started: false, request: false }],
   ['--log.level=info', '--proxy.access-log.disable', { started: true, request: false }],
   ['--log.level=error', '--proxy.access-log.level=error', { started: false, request: true }],
-])('%s %s', async (level, other, logged) => {
+])('the flags %s %s control whether startup and access log lines are written', async (level, other, logged) => {
   // A program that logs nothing does not say which port it took.
   const { proxyPort } = await freePorts('proxyPort')
   const bind = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(

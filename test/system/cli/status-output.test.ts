@@ -31,7 +31,7 @@ const gossipNode = (id: string, rest: string): string =>
 
 const ALIVE = '  left: false\n  unreachable: false\n  expiry: 0001-01-01T00:00:00Z\n'
 
-test('upstreams: their number, and their addresses as in the first documents', async () => {
+test('piko status prints upstream counts, and upstream addresses in the legacy proxy endpoints format', async () => {
   const [n1, n2] = await startShop()
   expect(await status(n1, 'upstream endpoints')).toBe('shop: 1\n')
   expect(await status(n2, 'upstream endpoints')).toBe('{}\n')
@@ -45,7 +45,7 @@ test('upstreams: their number, and their addresses as in the first documents', a
   )
 })
 
-test('cluster node: endpoints with their upstreams, from either node', async () => {
+test("piko status cluster node prints a node's endpoints and upstream counts, from either node", async () => {
   const [n1, n2] = await startShop()
   const shown = (endpoints: string): string =>
     `status: active\nproxy_addr: ADDRESS\nadmin_addr: ADDRESS\nendpoints:${endpoints}\n`
@@ -54,7 +54,7 @@ test('cluster node: endpoints with their upstreams, from either node', async () 
   expect(await status(n1, 'cluster node n2')).toBe(`id: n2\n${shown(' {}')}`)
 })
 
-test('gossip node: metadata, and entries in the form of the Go Piko', async () => {
+test("piko status gossip node prints metadata and entries in Go Piko's format", async () => {
   const [n1, n2] = await startShop()
   for (const node of [n1, n2]) {
     const printed = await status(node, 'gossip node n1')
@@ -67,7 +67,7 @@ test('gossip node: metadata, and entries in the form of the Go Piko', async () =
   }
 })
 
-test('gossip nodes: a node that left expires, an active one does not', async () => {
+test('piko status gossip nodes shows an expiry for a node that left, but not for an active one', async () => {
   const [n1, n2] = await startShop()
   expect(await status(n1, 'gossip nodes')).toBe(
     `nodes:\n${gossipNode('n1', ALIVE)}${gossipNode('n2', ALIVE)}\n`,

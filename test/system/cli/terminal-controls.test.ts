@@ -12,7 +12,7 @@ const CONTROL = /[^\P{Cc}\t\n]|[\u2028-\u202e]/u
 
 const piko = async (...words: string[]) => runPiko(words)
 
-test('every output format and the logs escape controls, and keep the value', async () => {
+test('every output format and the logs escape terminal control characters without losing the value', async () => {
   const node = await startNodeProcess('n1')
   const url = `--server.url=http://${formatHostPort(node.admin)}`
   const outputs = [

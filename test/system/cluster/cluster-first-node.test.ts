@@ -31,7 +31,7 @@ async function areOne(nodes: readonly ClusterMember[]): Promise<void> {
   await Promise.all(nodes.map(async ({ log }) => log.logged('node told its address', 2 * others)))
 }
 
-test('a node whose join list is its own port begins at once', async () => {
+test('a node whose join list contains only itself starts immediately', async () => {
   const gossip = await freeAddress()
   const node = await startMember('n1', at(gossip, `localhost:${gossip.port}`))
   expect(await isReady(node)).toBe(true)
@@ -40,7 +40,7 @@ test('a node whose join list is its own port begins at once', async () => {
   ])
 })
 
-test('a name that does not exist yet does not hold back the first node of a list', async () => {
+test("a join hostname that does not resolve yet does not delay the first node's startup", async () => {
   const gossip = await freeAddress()
   const join = `piko-1.invalid:8003,${formatHostPort(gossip)}`
   expect(await isReady(await startMember('n1', at(gossip, join)))).toBe(true)
@@ -49,7 +49,7 @@ test('a name that does not exist yet does not hold back the first node of a list
 test.each([
   ['one after the other', false],
   ['all at once', true],
-])('nodes with one list of all of them become a cluster, started %s', async (_how, isAtOnce) => {
+])('nodes that share one join list form a cluster when started %s', async (_how, isAtOnce) => {
   const gossips = await Promise.all([1, 2, 3].map(freeAddress))
   const join = gossips.map(formatHostPort).join(',')
   const nodes: ClusterMember[] = []
@@ -87,7 +87,8 @@ test.each([
   ['plain', []],
   ['with a secret', ['--cluster.secret', 's3cret'.repeat(6)]],
 ])(
-  'a node that reaches itself through address translation begins, and finds the other (%s)',
+  'a node whose join address leads back to itself through NAT starts, and later finds its ' +
+    'peer (%s)',
   async (_kind, secret) => {
     const [gossip, later] = await Promise.all([freeAddress(), freeAddress()])
     const virtual = await startVirtualAddress([gossip, later])
@@ -105,7 +106,7 @@ test.each([
   },
 )
 
-test('a node that waits says for what, and is not ready', async () => {
+test('a node that is waiting to join logs the addresses that it tried, and is not ready', async () => {
   const admin = await freeAddress()
   const silent = formatHostPort(await freeAddress())
   const { log } = beginServer([

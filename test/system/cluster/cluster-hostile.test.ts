@@ -107,7 +107,7 @@ const ROUNDS = 125
  */
 const PER_ROUND = 40
 
-test('random, cut, damaged and replayed datagrams change nothing', async () => {
+test('random, truncated, corrupted and replayed datagrams do not change cluster state', async () => {
   const question = await overhearQuestion()
   const [n1] = (await startCluster(2, { flags: OPEN })) as [ClusterMember]
   const before = await knowledgeOf(n1)
@@ -122,7 +122,7 @@ test('random, cut, damaged and replayed datagrams change nothing', async () => {
   expect(await metricOf(n1, 'piko_gossip_packets_dropped_total')).toBeGreaterThan(ROUNDS)
 })
 
-test('no answer is longer than the question', async () => {
+test('a gossip reply is never larger than its request (no amplification)', async () => {
   const question = await overhearQuestion()
   const [n1] = (await startCluster(3)) as [ClusterMember]
   const stranger = await Stranger.arrive()
@@ -136,7 +136,7 @@ test('no answer is longer than the question', async () => {
   }
 })
 
-test('with a secret, an unsealed or replayed datagram gets no reply', async () => {
+test('with a cluster secret, an unencrypted or replayed datagram gets no reply', async () => {
   const open = await overhearQuestion()
   const foreign = await overhearQuestion(['--cluster.secret', OTHER_SECRET])
   const own = await overhearQuestion(['--cluster.secret', SECRET])
@@ -164,7 +164,7 @@ test('with a secret, an unsealed or replayed datagram gets no reply', async () =
   expect(await knowledgeOf(n1)).toEqual(before)
 })
 
-test('strangers on the stream side are let go, and nothing changes', async () => {
+test('garbage on the gossip TCP port closes the connection without changing cluster state', async () => {
   const [n1] = (await startCluster(2, { flags: OPEN })) as [ClusterMember]
   const before = await knowledgeOf(n1)
   for (const first of [

@@ -55,20 +55,20 @@ async function answersAcross(a: ClusterMember, b: ClusterMember): Promise<string
   return answers
 }
 
-test('three nodes that join one all know each other', async () => {
+test('three nodes that join through one seed node all discover each other', async () => {
   for (const node of await startCluster(3)) {
     expect(await nodesSeenBy(node)).toEqual(['n1 active', 'n2 active', 'n3 active'])
   }
 })
 
-test('a name is resolved, and its addresses are joined', async () => {
+test('a join hostname is resolved, and its addresses are joined', async () => {
   const n1 = await startMember('n1')
   const n2 = await startMember('n2', ['--cluster.join', `localhost:${n1.addresses.gossip.port}`])
   await n1.log.logged('node joined')
   expect(await answersAcross(n1, n2)).toEqual(['hello', 'hello'])
 })
 
-test('of several join addresses one that answers is enough', async () => {
+test('joining succeeds if any one of the join addresses responds', async () => {
   const n1 = await startMember('n1')
   const join = ['127.0.0.1:1', 'nowhere.invalid', formatHostPort(n1.addresses.gossip)].join(',')
   const n2 = await startMember('n2', ['--cluster.join', join])
@@ -76,7 +76,7 @@ test('of several join addresses one that answers is enough', async () => {
   expect(await nodesSeenBy(n2)).toEqual(['n1 active', 'n2 active'])
 })
 
-test('a node that finds no node to join does not start', async () => {
+test('a node fails to start if no join address responds', async () => {
   const starting = startMember('n1', [
     '--cluster.join',
     '127.0.0.1:1,127.0.0.1:2',
@@ -93,7 +93,7 @@ test('a node that finds no node to join does not start', async () => {
   })
 })
 
-test('a node that may start alone finds the others when they come', async () => {
+test('with abort_if_join_fails=false, a node starts alone and joins its peers once they are up', async () => {
   const address = formatHostPort(await freeAddress())
   const early = await startMember('early', [
     '--cluster.join',
@@ -107,7 +107,7 @@ test('a node that may start alone finds the others when they come', async () => 
   expect(await answersAcross(early, late)).toEqual(['hello', 'hello'])
 })
 
-test('nodes with one secret are a cluster', async () => {
+test('nodes with the same secret form a cluster', async () => {
   const [n1, n2] = await startCluster(2, { flags: secret('s3cret') })
   expect(await answersAcross(n1 as ClusterMember, n2 as ClusterMember)).toEqual(['hello', 'hello'])
 })
@@ -116,7 +116,7 @@ test.each([
   ['another secret', secret('s3cret'), secret('wrong')],
   ['no secret', secret('s3cret'), []],
   ['a secret where the cluster has none', [], secret('s3cret')],
-])('a node with %s is not let in', async (_what, theirs, ours) => {
+])('a node with %s cannot join', async (_what, theirs, ours) => {
   const n1 = await startMember('n1', theirs)
   const starting = startMember('n2', [...joining(n1), ...ours, '--cluster.join-timeout', '500ms'])
   await expect(starting).rejects.toMatchObject({ code: 'join' })
@@ -124,11 +124,11 @@ test.each([
 })
 
 test.each([
-  ['learns to read the new one', secret('old'), secret('old', 'new')],
-  ['writes the new one', secret('old', 'new'), secret('new', 'old')],
-  ['forgets the old one', secret('new', 'old'), secret('new')],
+  ['also accepts the new secret', secret('old'), secret('old', 'new')],
+  ['sends with the new secret', secret('old', 'new'), secret('new', 'old')],
+  ['has dropped the old secret', secret('new', 'old'), secret('new')],
 ])(
-  'while the secret is replaced, a node that %s is in one cluster with the rest',
+  'during a secret rotation, a node that %s still joins the cluster',
   async (...row) => {
     const [, before, after] = row
     const n1 = await startMember('n1', before)
@@ -138,7 +138,7 @@ test.each([
   },
 )
 
-test('any node answers for any other with ?forward', async () => {
+test('?forward proxies an admin request from any node to any other', async () => {
   const [n1, n2] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   for (const [asked, other] of [
     [n1, n2],

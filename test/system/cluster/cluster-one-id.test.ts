@@ -46,7 +46,7 @@ async function ownerAndOther(): Promise<[owner: ClusterMember, other: ClusterMem
   return [owner, other]
 }
 
-test('the node that has the id serves all requests, and both log both addresses', async () => {
+test('a second node with a duplicate id waits while the first keeps serving, and both log both addresses', async () => {
   const [owner, other] = await ownerAndOther()
   const double = beginServer(['--cluster.node-id', owner.id, ...joining(other)])
   await Promise.all([double.log.logged(WAITS), owner.log.logged(KEEPS)])
@@ -67,7 +67,7 @@ test('the node that has the id serves all requests, and both log both addresses'
   await other.log.entry('node joined', () => true)
 })
 
-test('a node whose id is taken ends when its time to join is over', async () => {
+test('a node whose id is already in use fails to start after the join timeout', async () => {
   const [owner, other] = await ownerAndOther()
   const flags = ['--cluster.node-id', owner.id, '--cluster.join-timeout', '1s', ...joining(other)]
   await expect(beginServer(flags).started).rejects.toThrow(
@@ -76,7 +76,7 @@ test('a node whose id is taken ends when its time to join is over', async () => 
   expect(await answered(other)).toBe(24)
 })
 
-test('a replacement of a killed node starts elsewhere once that one is found dead', async () => {
+test("a replacement with a killed node's id starts at a new address once that node is declared dead", async () => {
   const [first] = await startCluster(1)
   const join = joining(first as ClusterMember)
   const old = await startNodeProcess('n2', join)
@@ -86,7 +86,7 @@ test('a replacement of a killed node starts elsewhere once that one is found dea
   expect(fresh.log.fieldsOf(WAITS)).toHaveLength(1)
 })
 
-test('of two nodes of one id that served apart the younger one leaves', async () => {
+test('when two separate nodes with the same id meet, the newer one leaves the cluster', async () => {
   const [owner, other] = await ownerAndOther()
   const apart = await startMember('n3')
   const double = await startMember(owner.id, joining(apart))
@@ -109,7 +109,7 @@ test('of two nodes of one id that served apart the younger one leaves', async ()
   expect(await answered(other)).toBe(24)
 })
 
-test('the program of a node that leaves its id to an older one ends with exit code 1', async () => {
+test('a node that yields its id to an older node exits with code 1', async () => {
   const owner = await startMember('n1')
   const apart = await startMember('n2')
   const { program } = await startNodeProcess('n1', joining(apart))

@@ -41,7 +41,7 @@ const echo: ServiceListener = async (request, response) => {
   response.end(await bodyOf(request))
 }
 
-test('a request through any node reaches the upstream of one', async () => {
+test('a request to any node reaches an upstream that is connected to only one node', async () => {
   const { nodes, service } = await withHttp(echo)
   for (const { addresses } of nodes) {
     const { status, body } = await send(addresses.proxy, { method: 'POST' }, 'hello')
@@ -52,7 +52,7 @@ test('a request through any node reaches the upstream of one', async () => {
   )
 })
 
-test('a relayed request counts once as a request, and at its owner as a relayed one', async () => {
+test('a relayed request is counted as a request on the entry node, and as a relayed request on the owner', async () => {
   const { owner, edge } = await withHttp(echo)
   await send(edge.addresses.proxy)
   const total = 'piko_proxy_requests_total{status="200",method="GET"}'
@@ -62,7 +62,7 @@ test('a relayed request counts once as a request, and at its owner as a relayed 
   expect([await metricOf(edge, relayed), await metricOf(owner, relayed)]).toEqual([0, 1])
 })
 
-test('many requests share one connection between two nodes', async () => {
+test('relayed requests share one connection between two nodes', async () => {
   const { owner, edge } = await withHttp(echo)
   const toOwner = countConnections(owner.addresses.gossip.port)
   await send(edge.addresses.proxy)
@@ -74,7 +74,7 @@ test('many requests share one connection between two nodes', async () => {
   expect(await metricOf(owner, 'piko_upstreams_upstream_requests_total')).toBe(41)
 })
 
-test('a body of any size is the same there and back', async () => {
+test('relayed request and response bodies of any size arrive intact', async () => {
   const { edge } = await withHttp(echo)
   for (const size of [1, 65_536, 3_000_003]) {
     const body = randomBytes(size)
@@ -85,7 +85,7 @@ test('a body of any size is the same there and back', async () => {
   }
 })
 
-test('a client that reads slowly holds the service back, not the memory of nodes', async () => {
+test('a slow client applies backpressure to the service through a relay, without blocking other requests', async () => {
   const size = 32 * 1024 * 1024
   let written = 0
   const { edge } = await withHttp(async (request, response) => {
@@ -110,7 +110,7 @@ test('a client that reads slowly holds the service back, not the memory of nodes
   expect((await bodyOf(slow)).length).toBe(size)
 })
 
-test('trailers travel both ways', async () => {
+test('request and response trailers are relayed', async () => {
   let received: NodeJS.Dict<string> = {}
   const { edge } = await withHttp(async (request, response) => {
     await bodyOf(request)
@@ -131,7 +131,7 @@ test('trailers travel both ways', async () => {
   expect(answer.trailers).toEqual({ 'x-sum': 'down' })
 })
 
-test('events leave at once, for as long as they come', async () => {
+test('server-sent events are relayed without buffering', async () => {
   const { edge, service } = await withRaw()
   const client = await dialPort(edge.addresses.proxy)
   client.send(`GET /events HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
@@ -145,7 +145,7 @@ test('events leave at once, for as long as they come', async () => {
   }
 })
 
-test('a WebSocket works through two nodes', async () => {
+test('a WebSocket works through a relay', async () => {
   const { edge, service } = await withHttp((_request, response) => void response.end())
   const server = new WebSocketServer({ server: service.server })
   server.on('connection', (socket) => {
@@ -163,7 +163,7 @@ test('a WebSocket works through two nodes', async () => {
   expect((await once(client, 'close'))[0]).toBe(4_000)
 })
 
-test('a client that leaves is noticed by the service', async () => {
+test('a client disconnect propagates through a relay to the service', async () => {
   const { edge, service } = await withRaw()
   const client = await dialPort(edge.addresses.proxy)
   client.send(`GET / HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
@@ -175,7 +175,7 @@ test('a client that leaves is noticed by the service', async () => {
   expect(await peer.ending()).toBe('end')
 })
 
-test('an answer that breaks off is cut for the client too', async () => {
+test('a response that the service aborts is also truncated for the client', async () => {
   const { edge, service } = await withRaw()
   const client = await dialPort(edge.addresses.proxy)
   client.send(`GET / HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
@@ -188,7 +188,7 @@ test('an answer that breaks off is cut for the client too', async () => {
   expect(await client.rest()).toBe('\r\n')
 })
 
-test('a client cannot pretend to be a node', async () => {
+test('an x-piko-forward header from a client does not prevent relaying', async () => {
   const { nodes } = await withHttp(echo)
   for (const { addresses } of nodes) {
     const { status } = await send(addresses.proxy, { headers: { 'x-piko-forward': 'true' } })
@@ -196,7 +196,7 @@ test('a client cannot pretend to be a node', async () => {
   }
 })
 
-test('a service that breaks off before its answer is a 502', async () => {
+test('a relayed request gets 502 when the service resets before responding', async () => {
   const { edge, service } = await withRaw()
   const client = await dialPort(edge.addresses.proxy)
   client.send(

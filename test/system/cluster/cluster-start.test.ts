@@ -37,7 +37,7 @@ async function silentAddress(): Promise<HostPort & { close(): void }> {
   return { ...address, close: () => void server.close() }
 }
 
-test('nodes that start together refuse a revoked token from their first moment', async () => {
+test('nodes that start simultaneously reject a revoked token from their first request', async () => {
   const old = await startMember('old', SHARED)
   await new ApiClient(old).get('revokeTokens', { body: { sub: 'lost' } })
   const fields = { authorization: `Bearer ${await signToken(key, { sub: 'lost' })}` }
@@ -51,7 +51,7 @@ test('nodes that start together refuse a revoked token from their first moment',
   expect(await Promise.all(statuses)).toEqual([401, 401, 401])
 })
 
-test('a cold start waits neither for refused addresses nor for starting nodes', async () => {
+test('a cold start does not wait for addresses that refuse connections, or for nodes that are also starting', async () => {
   const list = await Promise.all([1, 2, 3, 4].map(freeAddress))
   const starts = list.slice(1).map(async (own, i) => startMember(`n${i}`, flagsOf(own, list)))
   for (const node of await Promise.all(starts)) {
@@ -59,7 +59,7 @@ test('a cold start waits neither for refused addresses nor for starting nodes', 
   }
 })
 
-test('a node with a silent address is not ready, and its ports are closed', async () => {
+test('a node that is waiting for an unresponsive join address is not ready, and its upstream port is closed', async () => {
   const [own, admin, upstream] = await Promise.all([freeAddress(), freeAddress(), freeAddress()])
   const { log } = beginServer([
     ...flagsOf(own, [own, await silentAddress()]),
@@ -75,14 +75,14 @@ test('a node with a silent address is not ready, and its ports are closed', asyn
   })
 })
 
-test('a lone node does not wait for the address that it had before', async () => {
+test('with wait_for_silent disabled, a single node does not wait for an unresponsive join address', async () => {
   const flags = flagsOf(await freeAddress(), [await silentAddress()])
   const alone = ['--no-cluster.wait-for-silent', '--no-cluster.abort-if-join-fails']
   const node = await startMember('n1', [...flags, ...alone])
   expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
 })
 
-test('after the timeout a node begins, and says so while an address is silent', async () => {
+test('after the join timeout a node starts anyway, and reports itself as unsynced while an address is unresponsive', async () => {
   const own = await freeAddress()
   const silent = await silentAddress()
   const node = await startMember('n1', flagsOf(own, [own, silent], '100ms'))

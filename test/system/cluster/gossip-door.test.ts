@@ -65,26 +65,26 @@ async function firstForwarded({ piko, service }: { piko: Piko; service: RawServi
 
 /** Everything that makes some port ask for keys. */
 const KEYED: readonly (readonly [string, readonly string[], string])[] = [
-  ['keys of the proxy port', KEYS, ''],
-  ['keys of the upstream port', [`--upstream.auth.hmac-secret-key=${KEY}`], ''],
-  ['keys of the admin port', [`--admin.auth.hmac-secret-key=${KEY}`], ''],
+  ['proxy port auth', KEYS, ''],
+  ['upstream port auth', [`--upstream.auth.hmac-secret-key=${KEY}`], ''],
+  ['admin port auth', [`--admin.auth.hmac-secret-key=${KEY}`], ''],
   ['tenants', [], `upstream: { tenants: [{ id: acme, auth: { hmac_secret_key: "${KEY}" } }] }`],
 ]
 
-test('Without a secret, keys of other ports close the gossip port to all others', async () => {
+test('without a cluster secret, auth keys on another port close the gossip port to relayed requests', async () => {
   for (const bind of [OPEN, ['--cluster.gossip.bind-addr', '[::]:0']]) {
     const world = await pikoWithRawService({ serverFlags: [...bind, ...KEYS] })
     expect(await firstForwarded(world)).toBe('X-Forwarded-For: 127.0.0.1')
   }
 })
 
-test('cluster.insecure opens it beside keys, and a stranger’s relay gets in', async () => {
+test('cluster.insecure keeps the gossip port open despite auth keys, so an untrusted peer can relay requests', async () => {
   const serverFlags = [...OPEN, ...KEYS, '--cluster.insecure=true']
   const world = await pikoWithRawService({ serverFlags })
   expect(await firstForwarded(world)).toBe(`X-Forwarded-For: ${FORGED}`)
 })
 
-test.each(KEYED)('with %s and no secret a node is joined by none', async (_, flags, yaml) => {
+test.each(KEYED)('with %s and no cluster secret, no other node can join', async (_, flags, yaml) => {
   const node = await startMember('n1', [...OPEN, ...flags, '--admin.open-metrics=true'], yaml)
   const warning = /the gossip port, 0\.0\.0\.0:0, is closed to other nodes: without cluster\.secret/
   expect(JSON.stringify(node.log.everything()).match(new RegExp(warning, 'g'))).toHaveLength(1)
@@ -103,7 +103,7 @@ test.each(KEYED)('with %s and no secret a node is joined by none', async (_, fla
 
 const JOIN = '--cluster.join=127.0.0.1:9'
 
-test.each(KEYED.slice(0, 3))('with %s a node that is to join needs a secret', (_, flags) => {
+test.each(KEYED.slice(0, 3))('with %s, cluster.join requires cluster.secret', (_, flags) => {
   const load = (more: readonly string[]) => () =>
     loadConfig(serverConfig, { argv: [JOIN, ...flags, ...more] })
   expect(load([])).toThrow(/^config: cluster\.join needs cluster\.secret .*cluster\.insecure/)
@@ -117,7 +117,7 @@ test.each(KEYED.slice(0, 3))('with %s a node that is to join needs a secret', (_
   }
 })
 
-test('without any keys a node joins as ever, and its port is open', () => {
+test('without any auth keys, cluster.join does not require cluster.secret', () => {
   expect(() => loadConfig(serverConfig, { argv: [JOIN] })).not.toThrow()
 })
 
@@ -152,7 +152,8 @@ async function strangerAt({ port }) {
 }
 
 test.each([1, 2])(
-  'with %i processes, a write that asks for keys closes the port, also to open sessions',
+  'with %i processes, creating a rule or tenant without a cluster secret closes the gossip ' +
+    'port and its open sessions',
   async (workers) => {
     const addresses =
       workers === 1
@@ -186,7 +187,7 @@ test.each([1, 2])(
   },
 )
 
-test('a stored rule closes the port from the start', async () => {
+test('without a cluster secret, a stored access rule closes the gossip port at startup', async () => {
   const flags = [...OPEN, `--state-dir=${stateFolder()}`]
   const first = await startServer(flags)
   await new ApiClient(first).get('putAccessRule', { params: { name: 'a' }, body: RULE })
@@ -208,7 +209,7 @@ async function startPair() {
   return { seed, joiner, flags }
 }
 
-test('a reload with a rule parts a node from its peers, until the rule is gone', async () => {
+test('without a cluster secret, a reload that adds an access rule cuts the node off from its peers until the rule is removed', async () => {
   const { seed, joiner } = await startPair()
   const service = await RawService.start()
   onTestFinished(async () => service.close())
@@ -226,7 +227,7 @@ test('a reload with a rule parts a node from its peers, until the rule is gone',
   await Promise.all([seed, joiner].map(async ({ log }) => log.logged('node reachable')))
 })
 
-test('a node that joins refuses a rule beside a secret that waits for a restart', async () => {
+test('a clustered node rejects new access rules while its new cluster.secret still needs a restart', async () => {
   const { seed, joiner, flags } = await startPair()
   const reloading = reload(joiner, { ...WITH_RULE, cluster: { secret: KEY } }, flags)
   await expect(reloading).rejects.toThrow(/cluster\.join needs cluster\.secret.*restart/)

@@ -9,13 +9,13 @@ const COUNTERS = ['connections', 'stream_bytes', 'packet_bytes', 'digest_entries
   .flatMap((what) => [`${what}_inbound`, `${what}_outbound`])
   .map((name) => `piko_gossip_${name}_total`)
 
-test('a node alone has every metric of gossip that the Go Piko has', async () => {
+test("a single node exposes all of Go Piko's gossip metrics", async () => {
   const { text } = await adminPage(await startServer(), '/metrics')
   for (const name of COUNTERS) expect(text).toContain(`\n# TYPE ${name} counter\n${name} 0\n`)
   expect(text).toContain('\n# TYPE piko_gossip_entries gauge\n')
 })
 
-test('nodes count what they tell each other', async () => {
+test('gossip metrics count the packets and entries that nodes exchange', async () => {
   const nodes = (await startCluster(2)) as [ClusterMember, ClusterMember]
   for (const node of nodes) {
     for (const name of ['packet_bytes', 'digest_entries', 'delta_entries']) {

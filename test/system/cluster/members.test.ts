@@ -20,7 +20,7 @@ import { stateFolder } from '../../support/state-folder.ts'
 const PUMP = { params: { name: 'pump-1' } }
 const NO_MAJORITY = { retryable: true, message: expect.stringContaining('no majority') }
 
-test('a cluster that is scaled from three nodes to one keeps enrolling', async () => {
+test('a cluster that is scaled down from three nodes to one can still enroll agents', async () => {
   const [n1, n2, n3] = await startEnrollingCluster(3)
   const joinKey = await makeJoinKey(n3)
   await Promise.all([n1.stop(), n2.stop()])
@@ -29,7 +29,7 @@ test('a cluster that is scaled from three nodes to one keeps enrolling', async (
   expect(await n3.api.get('listMembers')).toMatchObject({ has_majority: true, members })
 })
 
-test('a restarted minority only renews and removes, until the others are forgotten', async () => {
+test('a restarted node without quorum only renews tokens and removes agents, until the absent voters are forgotten', async () => {
   const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${stateFolder()}`])
   const stateDir = `--state-dir=${stateFolder()}`
   const before = await startEnrollingNode('n2', [
@@ -58,7 +58,7 @@ test('a restarted minority only renews and removes, until the others are forgott
   expect(await node.api.get('clearAgent', PUMP)).toEqual({ durable: true })
 })
 
-test('a node that is replaced at its address counts once', async () => {
+test('a node that replaces another at the same address also replaces it as a voter', async () => {
   const first = await startEnrollingNode('n1')
   const joining = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
   const flags = [...ENROLLING, `--state-dir=${stateFolder()}`, joining]
@@ -70,7 +70,7 @@ test('a node that is replaced at its address counts once', async () => {
   await expect.poll(ids).toEqual(['n1', 'n3'])
 })
 
-test('a node that should join others, and has met none, is no cluster of one', async () => {
+test('a node with cluster.join has no quorum until it has reached a peer', async () => {
   const gossip = formatHostPort(await freeAddress())
   const joining = [`--cluster.join=${gossip}`, '--cluster.abort-if-join-fails=false']
   const node = await startEnrollingNode('n2', joining)
@@ -80,7 +80,7 @@ test('a node that should join others, and has met none, is no cluster of one', a
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', joinKey))).toBe('enrolled')
 })
 
-test('a damaged list of members ends the start, and names its file', async () => {
+test('a corrupt members.json fails startup with an error that names the file', async () => {
   const folder = stateFolder()
   writeFileSync(join(folder, 'members.json'), '{"ids":[7]}')
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']

@@ -4,7 +4,7 @@ import { startMember } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startTcpAgent } from '../../support/piko.ts'
 
-test('an agent that reaches one of two nodes keeps one tunnel, and logs no stop', async () => {
+test('an agent that can reach only one of two nodes keeps one tunnel, and does not log that it is stopping', async () => {
   const first = await startMember('n1')
   const flags = ['--connect.tunnels', '2']
   const { log } = await startTcpAgent(first.addresses.upstream, { port: 1 }, { flags })

@@ -18,7 +18,7 @@ async function logOfStoppedNode() {
 }
 
 // One process runs hundreds of nodes in these tests. Timers that outlive them slow all later tests.
-test('a node that has stopped leaves no timer that keeps it in memory', async () => {
+test('a stopped node can be garbage-collected, with no timer retaining it', async () => {
   setFlagsFromString('--expose-gc')
   const collectGarbage = runInNewContext('gc')
   const log = await logOfStoppedNode()

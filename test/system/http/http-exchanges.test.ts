@@ -77,31 +77,31 @@ const GROUPS: Readonly<Record<string, Group>> = {
     concurrent: true,
     cases: READ_TIMEOUT_CASES,
   },
-  'a leaving node': { flags: ['--grace-period=1m'], stopsNodes: true, cases: LEAVING_NODE_CASES },
+  'a draining node': { flags: ['--grace-period=1m'], stopsNodes: true, cases: LEAVING_NODE_CASES },
   'forwarded: append': {
     flags: ['--proxy.forwarded=append'],
     cases: {
-      'only the claimed address is kept': forwardsAs('1.2.3.4, 127.0.0.1', 'a.example', 'http'),
+      'keeps only X-Forwarded-For': forwardsAs('1.2.3.4, 127.0.0.1', 'a.example', 'http'),
     },
   },
   'a trusted proxy': {
     flags: [TRUSTED],
     cases: {
-      'its claims are kept': forwardsAs('1.2.3.4, 127.0.0.1', 'shop.example', 'https'),
-      'a login is not kept': loginIs('unbound', {}),
+      'keeps X-Forwarded-* headers': forwardsAs('1.2.3.4, 127.0.0.1', 'shop.example', 'https'),
+      'does not pin NTLM logins': loginIs('unbound', {}),
     },
   },
   'connection_auth: always': {
     flags: [ALWAYS],
-    cases: { 'a login through a proxy counts as direct': loginIs('bound', VIA) },
+    cases: { 'pins NTLM logins despite a Via header': loginIs('bound', VIA) },
   },
   'connection_auth: always, a trusted proxy': {
     flags: [ALWAYS, TRUSTED],
-    cases: { 'a login counts as direct': loginIs('bound', {}) },
+    cases: { 'pins NTLM logins': loginIs('bound', {}) },
   },
   'connection_auth: off': {
     flags: ['--proxy.connection-auth=off'],
-    cases: { 'a login is not kept': loginIs('unbound', {}) },
+    cases: { 'does not pin NTLM logins': loginIs('unbound', {}) },
   },
 }
 
@@ -112,7 +112,7 @@ const GROUPS: Readonly<Record<string, Group>> = {
 const RUN_GROUPS = Object.entries(GROUPS).slice(0, WORKERS > 1 ? 1 : undefined)
 const OF_ONE_PROCESS = 'upstreams of an endpoint take turns'
 
-describe.each(RUN_GROUPS)('%s', (_group, group) => {
+describe.each(RUN_GROUPS)('HTTP exchanges: %s', (_group, group) => {
   const { cases, places = NODES, stopsNodes = false, concurrent = false } = group
   let site: Site
   const before = stopsNodes ? beforeEach : beforeAll
@@ -122,8 +122,8 @@ describe.each(RUN_GROUPS)('%s', (_group, group) => {
     }),
   )
 
-  describe.each(PROTOCOLS)('%s', { concurrent }, (protocol) => {
-    describe.each(places)('%s', (place) => {
+  describe.each(PROTOCOLS)('over %s', { concurrent }, (protocol) => {
+    describe.each(places)('upstream location: %s', (place) => {
       if (!stopsNodes) afterAll(async () => idle(site))
 
       test.for(Object.entries(cases))('%s', async ([name, run], context) => {

@@ -104,12 +104,12 @@ async function startPlaces() {
 
 const LONG = { timeout: 120_000 + REPETITIONS * 2_000 }
 
-test('No request behind a refused or last one of a connection is carried out', LONG, async () => {
+test('no request pipelined after a rejected or final request is executed', LONG, async () => {
   const { counts, own } = await startPlaces()
   expect(await tryTable(own, counts)).toEqual([])
 })
 
-test('the same where another node has the endpoint', LONG, async () => {
+test('no request pipelined after a rejected or final request is executed when requests are relayed', LONG, async () => {
   const { counts, relayed } = await startPlaces()
   expect(await tryTable(relayed, counts)).toEqual([])
 })
@@ -142,7 +142,7 @@ const REFUSED_HANDSHAKES: readonly LastMessage[] = [
   },
 ]
 
-test('upstream port: behind a refused request no listener registers', LONG, async () => {
+test('upstream port: a handshake pipelined after a rejected request registers no listener', LONG, async () => {
   const node = await startServer()
   for (const last of REFUSED_HANDSHAKES) {
     const seen = await tryCell(node.addresses.upstream, last, { front: '', behind: REGISTER })
@@ -155,7 +155,7 @@ test('upstream port: behind a refused request no listener registers', LONG, asyn
 })
 
 test(
-  'admin port: a refusal follows the responses in front of it, and is the last',
+  'admin port: a rejection is sent after the earlier pipelined responses, and nothing follows it',
   LONG,
   async () => {
     const node = await startServer()
@@ -167,7 +167,7 @@ test(
   },
 )
 
-test('the three ports of a node refuse a request in the same words', async () => {
+test('the proxy, upstream and admin ports reject an invalid request with the same error body', async () => {
   const { proxy, upstream, admin } = (await startServer()).addresses
   await startAgent(upstream, (await startService()).service)
   for (const { name, bytes } of REFUSED_ANYWHERE) {
@@ -182,7 +182,8 @@ test('the three ports of a node refuse a request in the same words', async () =>
 })
 
 test.each(['/metrics', '/status/cluster/nodes', '/metrics?forward=n1'])(
-  'admin port: a malformed body of a request for %s is refused, and the port serves on',
+  'admin port: a request for %s with a malformed body gets at most one response, and the ' +
+    'port keeps serving',
   async (path) => {
     const node = await startServer(['--cluster.node-id', 'n1'])
     const head = `GET ${path} HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n`
@@ -207,7 +208,7 @@ const NAMED_CAUSES = [
   ['unsupported transfer-encoding', `POST / HTTP/1.1\r\n${TO}Transfer-Encoding: gzip\r\n\r\n`],
 ] as const
 
-test('a refusal names its cause to the client, and operators see how many there are', async () => {
+test("a rejected request's cause is sent to the client, counted in a metric and logged once", async () => {
   const node = await startServer()
   for (const [error, bytes] of NAMED_CAUSES) {
     for (let i = 0; i < 2; i++) {
@@ -225,7 +226,7 @@ test('a refusal names its cause to the client, and operators see how many there 
   )
 })
 
-test('a client that breaks off in its head was not refused', async () => {
+test('a client that disconnects in the middle of its headers is not counted as a rejected request', async () => {
   const node = await startServer()
   const client = await dialPort(node.addresses.proxy)
   client.send('GET / HTTP/1.1\r\nHo')

@@ -7,7 +7,7 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const GET = `GET / HTTP/1.1\r\n${TO}\r\n`
 const UNREACHABLE = '{"error":"upstream unreachable"}\n'
 
-test('a cut answer to HTTP/1.0 is a reset: a plain end would call it complete', async () => {
+test('a truncated response to an HTTP/1.0 client ends with a reset, since a FIN would look complete', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `GET / HTTP/1.0\r\n${TO}\r\n`)
   peer.send('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n')
@@ -20,7 +20,7 @@ const UPLOAD_BYTES = 8 * 1024 * 1024
 const UPLOAD = `PUT / HTTP/1.1\r\n${TO}Content-Length: ${UPLOAD_BYTES}\r\n`
 const TOO_LARGE = 'HTTP/1.1 413 Content Too Large\r\nContent-Length: 3\r\n\r\nbig'
 
-test('an answer may come before the upload is over, and the connection stays usable', async () => {
+test('a response can arrive before the upload finishes, and the connection stays usable', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `${UPLOAD}\r\n`)
   peer.send(TOO_LARGE)
@@ -36,9 +36,9 @@ test('an answer may come before the upload is over, and the connection stays usa
 })
 
 test.each([
-  ['which goes on reading', false],
-  ['which closes at once', true],
-])('an upload ends in order behind the early response of a service %s', async (_name, closes) => {
+  ['that keeps reading', false],
+  ['that closes immediately', true],
+])('an upload ends cleanly after an early response from a service %s', async (_name, closes) => {
   const { piko, service } = await pikoWithRawService()
   for (const fields of ['', 'Connection: close\r\n']) {
     const { client, peer } = await opened(piko, service, `${UPLOAD}${fields}\r\n`)
@@ -53,7 +53,7 @@ test.each([
   }
 })
 
-test('what is uploaded while no service is there is dropped, and the answer is a 502', async () => {
+test('an upload to an unreachable service is discarded, and gets a 502', async () => {
   const { piko, service } = await pikoWithRawService()
   await service.close()
   const client = await piko.dial()

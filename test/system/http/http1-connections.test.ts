@@ -8,7 +8,7 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const get = (path: string, version = '1.1') => `GET ${path} HTTP/${version}\r\n${TO}\r\n`
 const ok = (body: string) => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
-test('pipelined requests are carried out one after the other', async () => {
+test('pipelined requests are executed sequentially', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(get('/1') + get('/2') + get('/3'))
@@ -22,7 +22,7 @@ test('pipelined requests are carried out one after the other', async () => {
   expect(service.accepted).toBe(1)
 })
 
-test('behind an answer that breaks off no pipelined request is carried out', async () => {
+test('no pipelined request is executed after a truncated response', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(get('/1') + get('/2'))
@@ -34,7 +34,7 @@ test('behind an answer that breaks off no pipelined request is carried out', asy
   expect([service.accepted, await peer.rest()]).toEqual([1, ''])
 })
 
-test('a body may be pipelined, too, and is sent when it is its turn', async () => {
+test('a pipelined request with a body is forwarded after the previous response', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   const body = 'x'.repeat(300_000)
@@ -56,7 +56,7 @@ const LARGE = 'x'.repeat(8_000_000)
 test.each([
   ['garbage', '\x01garbage\r\n\r\n', 400],
   ['a malformed chunk', `POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\nx\r\n`, 400],
-  ['too large a head', `GET / HTTP/1.1\r\nX: ${'x'.repeat(100_000)}`, 431],
+  ['an oversized header', `GET / HTTP/1.1\r\nX: ${'x'.repeat(100_000)}`, 431],
   ['CONNECT', 'CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n', 400],
   [
     'a malformed upgrade',
@@ -64,7 +64,7 @@ test.each([
     400,
   ],
 ])(
-  '%s behind a slow request is refused when that has its whole answer',
+  "%s pipelined after a slow request is rejected only after that request's full response",
   async (_name, bytes, status) => {
     const { piko, service } = await pikoWithRawService()
     const client = await piko.dial()
@@ -89,7 +89,7 @@ test.each([
   },
 )
 
-test('hundreds of pipelined requests warn of no leak', async () => {
+test('hundreds of pipelined requests cause no listener leak warning', async () => {
   const warnings: Error[] = []
   const note = (warning: Error) => warnings.push(warning)
   process.on('warning', note)
@@ -102,7 +102,7 @@ test('hundreds of pipelined requests warn of no leak', async () => {
   expect(warnings).toEqual([])
 })
 
-test('an HTTP/1.0 client is served with and without Host, until the connection ends', async () => {
+test('an HTTP/1.0 client is served with or without Host, using a close-delimited body', async () => {
   const { piko, service } = await pikoWithRawService()
   for (const host of ['Host: a.example\r\n', '']) {
     const client = await piko.dial()
@@ -118,7 +118,7 @@ test('an HTTP/1.0 client is served with and without Host, until the connection e
   }
 })
 
-test('an HTTP/1.0 client may ask to keep its connection', async () => {
+test('an HTTP/1.0 client can request keep-alive', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   const keep = `GET / HTTP/1.0\r\n${TO}Connection: keep-alive\r\n\r\n`
@@ -133,7 +133,7 @@ test('an HTTP/1.0 client may ask to keep its connection', async () => {
   expect((await client.message()).body.toString()).toBe('two')
 })
 
-test('behind a 408 for a slow body nothing is carried out', async () => {
+test('no pipelined request is executed after a 408 for a slow body', async () => {
   const serverFlags = ['--proxy.http.read-timeout', '100ms']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const client = await piko.dial()
@@ -146,7 +146,7 @@ test('behind a 408 for a slow body nothing is carried out', async () => {
   expect(service.accepted).toBe(1)
 })
 
-test('a leaving node carries out one more request of each connection', async () => {
+test('a draining node serves one more request per connection, with Connection: close', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: ['--grace-period', '1m'] })
   const client = await piko.dial()
   client.send(get('/1'))
@@ -165,7 +165,7 @@ test('a leaving node carries out one more request of each connection', async () 
   expect([service.accepted, peer.pending]).toEqual([1, ''])
 })
 
-test('a leaving node closes a connection that becomes idle late', async () => {
+test('a draining node closes a busy connection once it becomes idle', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: ['--grace-period', '1m'] })
   const [idle, client] = [await piko.dial(), await piko.dial()]
   client.send(get('/slow'))

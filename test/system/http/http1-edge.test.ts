@@ -53,7 +53,7 @@ const WRONG_HOSTS_AND_TARGETS = [
   ['another scheme', `GET ftp://a.b/ HTTP/1.1\r\n${TO}\r\n`, 'invalid target'],
 ] as const
 
-test('a wrong host or target gets a 400 that says so, and the connection closes', async () => {
+test('an invalid Host or request target gets a 400 with the reason, and the connection closes', async () => {
   const { piko, service } = await pikoWithRawService()
   for (const [name, bytes, error] of WRONG_HOSTS_AND_TARGETS) {
     const seen = await refusal(piko, service, bytes)
@@ -61,7 +61,7 @@ test('a wrong host or target gets a 400 that says so, and the connection closes'
   }
 })
 
-test('a malformed chunk is refused, and the service sees the body cut off', async () => {
+test('a malformed chunk gets a 400, and the service sees a truncated body', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(`POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n`)
@@ -73,7 +73,7 @@ test('a malformed chunk is refused, and the service sees the body cut off', asyn
   expect(await peer.rest()).not.toContain('0\r\n\r\n')
 })
 
-test('CONNECT is refused', async () => {
+test('a CONNECT request is rejected with 400', async () => {
   const { piko, service } = await pikoWithRawService()
   const bytes = 'CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\r\n'
   const { status, error } = await refusal(piko, service, bytes)
@@ -83,7 +83,7 @@ test('CONNECT is refused', async () => {
 test.each([
   ['CONNECT', 'CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\r\n'],
   ['a bad upgrade', 'GET / HTTP/1.1\r\nHost: a,b\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n'],
-])('a client that is refused %s and resets its connection does no harm', async (_name, bytes) => {
+])('the node keeps serving when a client resets its connection after %s was rejected', async (_name, bytes) => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(bytes)
@@ -93,7 +93,7 @@ test.each([
   expect(answer.body.toString()).toBe('hi')
 })
 
-test('an absolute-form target becomes origin-form, and its host wins', async () => {
+test('an absolute-form target is converted to origin-form, and its host overrides the Host header', async () => {
   const { piko, service } = await pikoWithRawService()
   const targets = [
     ['http://My-Endpoint.example/a?b=c', '/a?b=c', 'My-Endpoint.example'],
@@ -107,7 +107,7 @@ test('an absolute-form target becomes origin-form, and its host wins', async () 
   }
 })
 
-test('fields of the connection end here, but not those that Piko needs', async () => {
+test('hop-by-hop headers are stripped, but Connection cannot strip headers that Piko needs', async () => {
   const { piko, service } = await pikoWithRawService()
   const named = ['X-Piko-Endpoint', 'X-Forwarded-For', 'Host', 'Content-Length', 'X-Own', 'close']
   const { seen } = await passage(
@@ -136,9 +136,9 @@ test('fields of the connection end here, but not those that Piko needs', async (
 })
 
 test.each([
-  ['too large a head', `X: ${'v'.repeat(165_536)}\r\n`],
-  ['too many fields', 'X: y\r\n'.repeat(2_000)],
-])('the connection ends in order behind the 431 for %s', async (_name, fields) => {
+  ['an oversized header', `X: ${'v'.repeat(165_536)}\r\n`],
+  ['too many headers', 'X: y\r\n'.repeat(2_000)],
+])('the connection closes cleanly after the 431 for %s', async (_name, fields) => {
   const { piko, service } = await pikoWithRawService()
   const bytes = `GET / HTTP/1.1\r\n${TO}${fields}\r\n`
   expect(await refusal(piko, service, bytes)).toMatchObject({ status: 431, end: 'end' })
@@ -172,7 +172,7 @@ async function pester(client: Wire, pieces: readonly string[], leaves: 'end' | '
   await client.ending()
 }
 
-test('no garbage on the proxy port keeps others from being served', async () => {
+test('the proxy port keeps serving after clients send it random garbage', async () => {
   const { piko, service } = await pikoWithRawService({ agentFlags: ['--timeout', '50ms'] })
   await fc.assert(
     fc.asyncProperty(

@@ -49,7 +49,7 @@ async function outcome(
 
 const kept = { login: alice, later: alice, other: [loggedOut] }
 
-test('requests of others over a connection that has a login get none of it', async () => {
+test('a request with a Via header does not inherit the NTLM login of its connection', async () => {
   const service = await NtlmService.start()
   const node = await startServer()
   await startAgent(node.addresses.upstream, service)
@@ -59,7 +59,7 @@ test('requests of others over a connection that has a login get none of it', asy
   expect(await ask(client)).toBe(alice)
 })
 
-test('a client logs in to two endpoints over one connection', async () => {
+test('a client can hold NTLM logins for two endpoints on one connection', async () => {
   const node = await startServer()
   const services = [await NtlmService.start(), await NtlmService.start()]
   await startAgent(node.addresses.upstream, services[0]!)
@@ -75,7 +75,7 @@ test('a client logs in to two endpoints over one connection', async () => {
   expect([await ask(client), await other('')]).toEqual([alice, 'user=bob'])
 })
 
-test('when the tunnel of a login ends, so does the connection of its client', async () => {
+test("when the tunnel that carries an NTLM login closes, the client's connection is closed too", async () => {
   const service = await NtlmService.start()
   const node = await startServer()
   const agent = await startAgent(node.addresses.upstream, service)
@@ -89,7 +89,7 @@ test('when the tunnel of a login ends, so does the connection of its client', as
   expect(await ask(anonymous)).toBe(loggedOut)
 })
 
-test('when the tunnel at another node ends, the next request ends its connection', async () => {
+test("when a relayed NTLM login loses its tunnel, the client's next request closes its connection", async () => {
   const service = await NtlmService.start()
   const [owner, edge] = await startCluster(2)
   const agent = await startAgent(owner!.addresses.upstream, service)
@@ -105,7 +105,7 @@ test('when the tunnel at another node ends, the next request ends its connection
   expect(await outcome(edge!.addresses.proxy)).toEqual(kept)
 })
 
-test('when a client leaves, the connection that it has logged in on closes', async () => {
+test('when a client disconnects, its NTLM-authenticated service connection is closed', async () => {
   const service = await NtlmService.start()
   const [owner, edge] = await startCluster(2)
   await startAgent(owner!.addresses.upstream, service)
@@ -123,7 +123,7 @@ test('when a client leaves, the connection that it has logged in on closes', asy
   expect(text).toContain('piko_upstreams_open_streams 0\n')
 })
 
-test('curl logs in by NTLM, on its own and on another node', async ({ skip }) => {
+test('curl authenticates with NTLM, both directly and through a relay', async ({ skip }) => {
   const { stdout: version } = spawnSync('curl', ['--version'], { encoding: 'utf8' })
   if (!version?.includes('NTLM')) skip('no curl with NTLM is installed (apt-get install curl)')
   const service = await NtlmService.start()

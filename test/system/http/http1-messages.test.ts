@@ -7,7 +7,7 @@ import { lineValue } from '../../support/wire.ts'
 
 const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 
-test('a Trailer field in a response is harmless to an HTTP/1.0 client', async () => {
+test('a Trailer header in a response does not break an HTTP/1.0 client', async () => {
   const { piko, service } = await pikoWithRawService()
   const answers = ['Content-Length: 2\r\nTrailer: x\r\n\r\nhi', 'Trailer: x\r\n\r\nhi']
   for (const answer of answers) {
@@ -22,7 +22,7 @@ test('a Trailer field in a response is harmless to an HTTP/1.0 client', async ()
   }
 })
 
-test('an HTTP/1.0 client gets no interim answers', async () => {
+test('an HTTP/1.0 client gets no 1xx responses', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(`GET / HTTP/1.0\r\n${TO}\r\n`)
@@ -34,7 +34,7 @@ test('an HTTP/1.0 client gets no interim answers', async () => {
 
 const EXPECTING = `POST / HTTP/1.1\r\n${TO}Expect: 100-continue\r\nContent-Length: 4\r\n\r\n`
 
-test.each([417, 413])('a refusal with %i ends the connection that owes a body', async (status) => {
+test.each([417, 413])('a %i response to Expect: 100-continue closes the connection, since the body was never sent', async (status) => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(EXPECTING)
@@ -48,7 +48,7 @@ test.each([417, 413])('a refusal with %i ends the connection that owes a body', 
   expect(await client.ending()).toBe('end')
 })
 
-test.each(WAYS)('%s: reason phrases and the case of names pass', async (_way, start) => {
+test.each(WAYS)('%s: reason phrases and header name casing are preserved', async (_way, start) => {
   const { client, service } = await startWay(start)
   const chunked = 'Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n'
   client.send(`POST / HTTP/1.1\r\n${TO}${chunked}`)

@@ -18,7 +18,7 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const ASK = `GET /chat HTTP/1.1\r\n${TO}Connection: keep-alive, Upgrade\r\nUpgrade: chat\r\n`
 const SWITCH = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n'
 
-test('bytes behind an upgrade that the service ignores end the connection', async () => {
+test('bytes sent after an upgrade that the service ignores are not forwarded, and the connection closes', async () => {
   const { piko, service } = await pikoWithRawService()
   const early = `GET /smuggled HTTP/1.1\r\n${TO}\r\n`
   const { client, peer } = await opened(piko, service, `${ASK}\r\n${early}`)
@@ -28,7 +28,7 @@ test('bytes behind an upgrade that the service ignores end the connection', asyn
   expect([peer.pending, service.accepted]).toEqual(['', 1])
 })
 
-test('a service may end its direction and go on reading', async () => {
+test('a service can half-close an upgraded connection and keep reading', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
   peer.send(SWITCH)
@@ -40,7 +40,7 @@ test('a service may end its direction and go on reading', async () => {
   expect(await peer.until('?')).toBe('still listening?')
 })
 
-test('a FIN in place of the switch ends the upgrade, before a refusal and behind it', async () => {
+test('a FIN before the 101 ends the upgrade, whether it comes before or after an error response', async () => {
   const { piko, service } = await pikoWithRawService()
   const waiting = await opened(piko, service, `${ASK}\r\n`)
   waiting.client.finish()
@@ -61,7 +61,7 @@ const WITH_BODY = [
   ['chunked', 'Transfer-Encoding: chunked\r\n\r\n4\r\nbo', 'dy\r\n0\r\n\r\n'],
 ] as const
 
-test.each(WITH_BODY)('an upgrade may have a body %s', async (_name, start, rest) => {
+test.each(WITH_BODY)('an upgrade request can have a body (%s)', async (_name, start, rest) => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(ASK.replace('GET', 'POST') + start)
@@ -81,7 +81,7 @@ test.each(WITH_BODY)('an upgrade may have a body %s', async (_name, start, rest)
 const dockerOutput = (output: 1 | 2, text: string) =>
   `${String.fromCharCode(output)}\0\0\0\0\0\0${String.fromCharCode(text.length)}${text}`
 
-test('Docker attaches to an exec on either node, and ends its input first', async () => {
+test('a Docker exec attach that half-closes stdin works directly and through a relay', async () => {
   const [owner, edge] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const service = await RawService.start()
   onTestFinished(async () => service.close())
@@ -109,7 +109,7 @@ test('Docker attaches to an exec on either node, and ends its input first', asyn
   }
 })
 
-test('an upgrade that breaks off in its body reaches no service', async () => {
+test('an upgrade request with a truncated or malformed body gets a 400 and never reaches the service', async () => {
   const { piko, service } = await pikoWithRawService()
   for (const [, start] of WITH_BODY) {
     const client = await piko.dial()
@@ -123,7 +123,7 @@ test('an upgrade that breaks off in its body reaches no service', async () => {
   expect(service.accepted).toBe(0)
 })
 
-test('an upgrade with a large body is an ordinary request', async () => {
+test('an upgrade request with a large body is forwarded as an ordinary request', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   const body = 'x'.repeat(200_000)
@@ -135,7 +135,7 @@ test('an upgrade with a large body is an ordinary request', async () => {
 })
 
 test.each(['h2c', 'websocket', 'TLS/1.0'])(
-  'offers of %s that the service ignores leave the client its connection',
+  "the client's connection stays usable when the service ignores an upgrade to %s",
   async (protocol) => {
     const { piko, service } = await pikoWithHttpService((request, response) => {
       response.end(request.url)
@@ -155,7 +155,7 @@ test.each(['h2c', 'websocket', 'TLS/1.0'])(
   },
 )
 
-test('an upgrade to nowhere is a 502, and its connection closes', async () => {
+test('an upgrade to an unreachable service gets a 502, and the connection closes', async () => {
   const { piko, service } = await pikoWithRawService()
   await service.close()
   const client = await piko.dial()
@@ -164,7 +164,7 @@ test('an upgrade to nowhere is a 502, and its connection closes', async () => {
   expect(await client.ending()).toBe('end')
 })
 
-test('an upgrade behind an unanswered request waits for its turn', async () => {
+test('a pipelined upgrade waits for the previous response', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
   client.send(`${ASK}\r\nearly`)
@@ -182,7 +182,7 @@ test('an upgrade behind an unanswered request waits for its turn', async () => {
   expect(await next.until('bytes')).toBe('early bytes')
 })
 
-test('an upgrade with a body waits for its turn, too', async () => {
+test('a pipelined upgrade with a body waits for the previous response', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
   client.send(`${ASK.replace('GET', 'POST')}Content-Length: 4\r\n\r\nbody`)
@@ -198,7 +198,7 @@ test('an upgrade with a body waits for its turn, too', async () => {
   expect(await client.ending()).toBe('end')
 })
 
-test('an upgrade whose body waits for a 100 is an ordinary request', async () => {
+test('an upgrade request with Expect: 100-continue is forwarded as an ordinary request', async () => {
   const { piko, service } = await pikoWithRawService()
   const expecting = `${ASK.replace('GET', 'POST')}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n`
   const { client, peer } = await opened(piko, service, expecting)
@@ -210,7 +210,7 @@ test('an upgrade whose body waits for a 100 is an ordinary request', async () =>
   expect((await client.message()).body.toString()).toBe('hi')
 })
 
-test('a client that does not read the response to a declined upgrade is closed', async () => {
+test('the write timeout applies to a client that does not read the response to a declined upgrade', async () => {
   const serverFlags = ['--proxy.http.write-timeout', '100ms']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
@@ -221,7 +221,7 @@ test('a client that does not read the response to a declined upgrade is closed',
   await expect.poll(async () => piko.metric(exceeded)).toBe(1)
 })
 
-test('a connection on which the service refused an upgrade serves no other client', async () => {
+test('a service connection on which an upgrade was rejected is not reused for another client', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
   peer.send('HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n')

@@ -95,10 +95,10 @@ async function endOf(stream: ClientHttp2Stream) {
 }
 
 describe.each([
-  ['own node', ownNode],
+  ['local node', ownNode],
   ['relayed', relayed],
-])('%s', (_, start) => {
-  test('lengths and trailers pass together, and HTTP/1.1 clients keep the length', async () => {
+])('HTTP/2 end to end (%s)', (_, start) => {
+  test('Content-Length and trailers are both forwarded, and HTTP/1.1 clients still get Content-Length', async () => {
     const service = await serve((stream, head) => {
       let sum = 'none'
       stream.on('trailers', (trailers: IncomingHttpHeaders) => (sum = String(trailers['x-sum'])))
@@ -123,7 +123,7 @@ describe.each([
     expect(headers['content-length']).toBe('2')
   })
 
-  test('a refused request is repeated with its body, or the client may repeat it', async () => {
+  test('a request that gets REFUSED_STREAM is retried with its body, or the refusal is passed to the client', async () => {
     let refusals = 0
     const service = await serve((stream) => {
       onBody(stream, (body) => {
@@ -148,7 +148,7 @@ describe.each([
     expect((await send(proxy, { method: 'POST' }, 'hi')).status).toBe(502)
   })
 
-  test('the code of a service’s reset reaches the client, unless it would mislead', async () => {
+  test("a service's RST_STREAM code reaches the client, unless it would be misleading", async () => {
     let code = 0
     let head: readonly (readonly [string, string])[] | undefined
     const service = await Http2Peer.start(({ id }) => [
@@ -176,7 +176,7 @@ describe.each([
     expect(service.requests).toHaveLength(cases.length)
   })
 
-  test('the code of a client’s reset reaches the service, unless it would mislead', async () => {
+  test("a client's RST_STREAM code reaches the service, unless it would be misleading", async () => {
     const service = await Http2Peer.start(({ id }) => [frames.head(id, [OK])])
     const session = await connectHttp2(await start(service))
     const codes = [CALM, INTERNAL, CANCEL, REFUSED, NO_ERROR]
@@ -189,7 +189,7 @@ describe.each([
     expect(service.resets).toEqual([CALM, INTERNAL, CANCEL, CANCEL, CANCEL])
   })
 
-  test('gRPC that is cut in a message ends UNAVAILABLE behind the one before', async () => {
+  test('a gRPC response cut off mid-message delivers the complete messages and ends with UNAVAILABLE', async () => {
     const service = await Http2Peer.start(({ id }) => [
       frames.head(id, GRPC_HEAD),
       frames.data(id, MESSAGE + MESSAGE.slice(0, -1)),
@@ -204,10 +204,10 @@ describe.each([
 })
 
 test.each([
-  ['in a long message has a status', GRPC_HEAD, { grpcStatus: '14', code: NO_ERROR }],
-  ['before its length is reset', [...GRPC_HEAD, ['content-length', '99']], { code: INTERNAL }],
+  ['gets a status if cut in a long message', GRPC_HEAD, { grpcStatus: '14', code: NO_ERROR }],
+  ['is reset if it has a Content-Length', [...GRPC_HEAD, ['content-length', '99']], { code: INTERNAL }],
   ['is reset if it is not gRPC', [OK], { grpcStatus: undefined, code: INTERNAL }],
-] as const)('the response to a gRPC call that is cut %s', async (_, head, expected) => {
+] as const)('a truncated response to a gRPC call %s', async (_, head, expected) => {
   const service = await Http2Peer.start(({ id }) => [
     frames.head(id, head),
     frames.data(id, '\0\0\x10\0\0the start of 1 MiB'),
@@ -228,7 +228,7 @@ async function relayedToSdk(service: RawService): Promise<HostPort> {
 }
 
 test.each([...WAYS, ['relayed to an SDK listener', relayedToSdk]])(
-  '%s: an HTTP/1.1 service keeps the length, and sees nothing of the tunnel',
+  "%s: an HTTP/1.1 service gets Content-Length, and no trace of the tunnel's trailer framing",
   async (_, start) => {
     const service = await RawService.start()
     onTestFinished(async () => service.close())
@@ -247,7 +247,7 @@ test.each([...WAYS, ['relayed to an SDK listener', relayedToSdk]])(
   },
 )
 
-test('an HTTP/1.1 service gets announced trailers in place of the length', async () => {
+test('an HTTP/1.1 service gets declared trailers, with chunked encoding instead of Content-Length', async () => {
   const service = await RawService.start()
   onTestFinished(async () => service.close())
   const node = await startServer()

@@ -93,7 +93,7 @@ async function tryTable(proxy: HostPort, counts: Map<string, number>, paths: Pos
 
 const LONG = { timeout: 120_000 + REPETITIONS * 4_000 }
 
-test('HTTP/2: a service gets the requests that were sent, and none inside them', LONG, async () => {
+test('HTTP/2: a service receives only the requests that were sent, and none smuggled inside them', LONG, async () => {
   const { service, counts } = await startService()
   const [own, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await startAgent(own.addresses.upstream, service)

@@ -43,7 +43,7 @@ const responses = fc
     return `${heads.join('\r\n')}Connection: close\r\n${rest}`
   })
 
-test('HTTP/2: any response of a service ends its stream in order', async () => {
+test('HTTP/2: any HTTP/1.1 response from a service ends the stream cleanly, without a GOAWAY', async () => {
   const { piko, service } = await pikoWithRawService()
   const exchange = async (method: string, response: string): Promise<void> => {
     const client = await dialHttp2(piko.proxy, 5000)

@@ -46,7 +46,7 @@ const http2Server = () => createSecureServer({ ...certificate, allowHTTP1: true 
 
 const ALWAYS = ['--http-client.http2', 'on']
 
-test('a service that speaks both gets HTTP/1.1, on the connection that asked', async () => {
+test('a service that supports both protocols gets HTTP/1.1 by default, over a single connection', async () => {
   const { get, connectionCount } = await start(http2Server())
   expect([await get(), await get(), connectionCount()]).toEqual(['1.1', '1.1', 1])
 })
@@ -56,7 +56,7 @@ test('http-client.http2 = on uses HTTP/2 for every request', async () => {
   expect([await get(), await get(), connectionCount()]).toEqual(['2.0', '2.0', 1])
 })
 
-test('only requests that need HTTP/2 get it', async () => {
+test('by default, HTTP/2 is only used for gRPC, trailers and streamed HTTP/2 bodies', async () => {
   const { get, proxy } = await start(http2Server())
   const session = connect(`http://127.0.0.1:${proxy.port}`)
   onTestFinished(() => session.destroy())
@@ -72,12 +72,12 @@ test('only requests that need HTTP/2 get it', async () => {
   }).toEqual({ grpc: '2.0', trailers: '2.0', streamed: '2.0', withLength: '1.1', chunked: '1.1' })
 })
 
-test('a service that speaks only HTTP/2 gets it', async () => {
+test('a service that only supports HTTP/2 is reached over HTTP/2', async () => {
   const { get, connectionCount } = await start(createSecureServer(certificate, respond as never))
   expect([await get(), await get(), connectionCount()]).toEqual(['2.0', '2.0', 1])
 })
 
-test('a service that is replaced by one with only HTTP/2 gets it after one failure', async () => {
+test('when a service becomes HTTP/2-only, the agent switches to HTTP/2 after at most one failure', async () => {
   const both = createTlsServer(certificate, respond)
   const { get } = await start(both)
   expect(await get()).toBe('1.1')
@@ -88,18 +88,18 @@ test('a service that is replaced by one with only HTTP/2 gets it after one failu
   expect(await get()).toBe('2.0')
 })
 
-test('a service that chooses no protocol gets HTTP/1.1', async () => {
+test('a service without ALPN gets HTTP/1.1', async () => {
   const { get } = await start(createTlsServer({ ...certificate, ALPNProtocols: [] }, respond))
   expect([await get(), await get({ te: 'trailers' })]).toEqual(['1.1', '1.1'])
 })
 
-test('a login that belongs to its connection uses HTTP/1.1', async () => {
+test('connection-based auth (Negotiate) uses HTTP/1.1 even with http-client.http2=on', async () => {
   const { get } = await start(http2Server(), ALWAYS)
   expect(await get({ authorization: 'Negotiate abc' })).toBe('1.1')
   expect(await get({ authorization: 'Basic abc' })).toBe('2.0')
 })
 
-test('an upgrade uses HTTP/1.1', async () => {
+test('an upgrade uses HTTP/1.1 even with http-client.http2=on', async () => {
   const server = http2Server()
   server.on('upgrade', (_request, socket) => {
     socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n')
@@ -119,7 +119,7 @@ test('http-client.http2 = off never offers HTTP/2', async () => {
   expect(await get()).toBe('1.1')
 })
 
-test('a service that chooses HTTP/1.1 gets it on the connection that asked', async () => {
+test('when a service selects HTTP/1.1 in ALPN, the agent reuses that connection for the request', async () => {
   const { get, connectionCount } = await start(createTlsServer(certificate, respond), ALWAYS)
   expect([await get(), await get(), connectionCount()]).toEqual(['1.1', '1.1', 1])
 })

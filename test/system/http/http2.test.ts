@@ -28,7 +28,7 @@ const RESET_CODES = [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_CANCEL]
 
 const empty: ServiceListener = (_request, response) => void response.end()
 
-test('HTTP/2: trailers that arrive while a token is verified pass', async () => {
+test('HTTP/2: trailers that arrive while the token is being verified are forwarded', async () => {
   const key = makeSigningKey('HS256')
   const { node, service } = await started(
     (request, response) => void request.resume().on('end', () => response.end()),
@@ -45,7 +45,7 @@ test('HTTP/2: trailers that arrive while a token is verified pass', async () => 
   expect(service.requests.map(({ trailers }) => trailers['x-count'])).toEqual(['5'])
 })
 
-test('HTTP/2: an empty body that ends before it is read passes', async () => {
+test('HTTP/2: an empty request body that ends before it is read is forwarded', async () => {
   const { node } = await started((request, response) => {
     request.resume().on('end', () => response.end())
   })
@@ -54,7 +54,7 @@ test('HTTP/2: an empty body that ends before it is read passes', async () => {
   expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
 })
 
-test.each([0, 5, 200_000])('HTTP/2: an early response of %d bytes has trailers', async (size) => {
+test.each([0, 5, 200_000])('HTTP/2: a %d-byte response sent before the request ends keeps its trailers', async (size) => {
   const { session } = await started((_request, response) => {
     response.writeHead(200).addTrailers({ 'grpc-status': '3' })
     response.end(Buffer.alloc(size))
@@ -66,7 +66,7 @@ test.each([0, 5, 200_000])('HTTP/2: an early response of %d bytes has trailers',
   expect(trailers.mock.lastCall?.[0]).toMatchObject({ 'grpc-status': '3' })
 })
 
-test.each(RESET_CODES)('HTTP/2: a body that is reset with %d breaks off', async (code) => {
+test.each(RESET_CODES)('HTTP/2: a request body reset with code %d reaches the service as incomplete', async (code) => {
   const { node, service } = await started((request, response) => {
     request.once('data', () => response.flushHeaders())
   })
@@ -80,7 +80,7 @@ test.each(RESET_CODES)('HTTP/2: a body that is reset with %d breaks off', async 
   expect(request.complete).toBe(false)
 })
 
-test.each(RESET_CODES)('HTTP/2: resets with %d count although bytes are unread', async (code) => {
+test.each(RESET_CODES)('HTTP/2: resets with code %d count towards max_resets even if the stream has unread data', async (code) => {
   const { node } = await started(empty, ['--proxy.http2.max-resets', '20'])
   const client = await dialHttp2(node.addresses.proxy, 5000)
   const post = http2Head('POST', '/')
@@ -93,7 +93,7 @@ test.each(RESET_CODES)('HTTP/2: resets with %d count although bytes are unread',
   expect(await client.responseTo(1)).toMatchObject({ outcome: 'goaway 11' })
 })
 
-test('HTTP/2: a request that is cancelled as it arrives reaches no upstream', async () => {
+test('HTTP/2: a request that is cancelled immediately reaches no upstream', async () => {
   const { node } = await started(empty)
   const client = await dialHttp2(node.addresses.proxy)
   const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
@@ -102,7 +102,7 @@ test('HTTP/2: a request that is cancelled as it arrives reaches no upstream', as
   expect(await metricOf(node, 'piko_upstreams_upstream_requests_total')).toBe(1)
 })
 
-test('HTTP/2: errors of Piko are trailers for gRPC', async () => {
+test("HTTP/2: Piko's own errors reach gRPC clients as grpc-status and grpc-message", async () => {
   const node = await startServer()
   const session = await connectHttp2(node.addresses.proxy)
   const grpc = await askHttp2(session, {
@@ -118,7 +118,7 @@ test('HTTP/2: errors of Piko are trailers for gRPC', async () => {
   expect(await metricOf(node, 'piko_proxy_protocol_requests_total{proto="HTTP/2.0"}')).toBe(1)
 })
 
-test('HTTP/2: a node takes no WebSockets unless it is told to', async () => {
+test('HTTP/2: WebSockets (extended CONNECT) are only advertised with proxy.http2.websocket', async () => {
   for (const flags of [[], ['--proxy.http2.websocket=true']]) {
     const node = await startServer(flags)
     const session = await connectHttp2(node.addresses.proxy)
@@ -127,7 +127,7 @@ test('HTTP/2: a node takes no WebSockets unless it is told to', async () => {
   }
 })
 
-test('HTTP/2: a leaving node finishes requests, and asks for another connection', async () => {
+test('HTTP/2: a draining node sends GOAWAY and completes in-flight requests', async () => {
   const waiting: ServerResponse[] = []
   const { node, session } = await started(
     (_request, response) => void waiting.push(response),
@@ -143,7 +143,7 @@ test('HTTP/2: a leaving node finishes requests, and asks for another connection'
   await stopped
 })
 
-test('HTTP/2: cancelled requests never end another one', async () => {
+test('HTTP/2: cancelling many requests does not abort another request on the same connection', async () => {
   const { node } = await started(
     (request, response) => {
       response.flushHeaders()

@@ -62,7 +62,7 @@ async function tracedNode(): Promise<NodeProcess & { entered(): Promise<string[]
   return { ...node, entered }
 }
 
-test('a plain GET enters the files of ARCHITECTURE.md, and no feature that is off', async () => {
+test('a plain GET runs the files that ARCHITECTURE.md lists, and no code of a disabled feature', async () => {
   const node = await tracedNode()
   const service = await HttpService.start((_request, response) => void response.end('hi'))
   onTestFinished(async () => service.close())

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { agentOfConfig, pikoWithRawService } from '../../support/piko.ts'
 
-test('an agent whose timeout exceeds that of the node is told at connect', async () => {
+test("an agent gets a notice on connecting if its timeout exceeds the node's proxy.timeout", async () => {
   const { piko } = await pikoWithRawService({ serverFlags: ['--proxy.timeout', '30s'] })
   await piko.agent.log.logged('notice of a node')
   expect(JSON.stringify(piko.agent.log.everything())).toMatch(/of 2m.*504 after 30s/)

@@ -55,7 +55,7 @@ async function throughEach(
   )
 }
 
-test('affinity header: the same value reaches the same service through every node', async () => {
+test('header affinity: the same header value reaches the same service through every node', async () => {
   const { nodes } = await twoReplicas(['--affinity', 'header:X-User'])
   const services = new Set<string>()
   for (let user = 0; user < 20; user++) {
@@ -66,12 +66,12 @@ test('affinity header: the same value reaches the same service through every nod
   expect(services.size).toBe(2)
 })
 
-test('affinity client: a client reaches the same service through every node', async () => {
+test('client affinity: a client reaches the same service through every node', async () => {
   const { nodes } = await twoReplicas([], 'proxy: {affinity: [{endpoint: "*", mode: client}]}')
   expect(new Set(await throughEach([...nodes, ...nodes])).size).toBe(1)
 })
 
-test('affinity cookie: the browser stays with its service, until that is gone', async () => {
+test('cookie affinity: a client sticks to one service, and moves to another when that one disconnects', async () => {
   const { nodes, agents } = await twoReplicas(['--affinity', 'cookie:replica'])
   const first = await send(nodes[2].addresses.proxy)
   const [cookie = ''] = first.headers['set-cookie'] ?? []
@@ -88,7 +88,7 @@ test('affinity cookie: the browser stays with its service, until that is gone', 
   expect(await metricOf(nodes[2], decisions)).toBe(1)
 })
 
-test('affinity mcp: a session stays with its service, and ends with it', async () => {
+test('MCP affinity: a session sticks to one service, and gets 404 when that service disconnects', async () => {
   const { nodes, agents } = await twoReplicas(['--affinity', 'mcp'], 'proxy: {hold: 100ms}')
   const first = await send(nodes[2].addresses.proxy, { method: 'POST' })
   const session = String(first.headers['mcp-session-id'])

@@ -34,7 +34,7 @@ const byHost = async (node: RunningServer, label: string) => ask(node, `Host: ${
 
 const AMBIGUOUS = { status: 502, body: '{"error":"ambiguous endpoint"}\n' }
 
-test('a host names an endpoint with capitals, in any case', async () => {
+test('the Host header matches a mixed-case endpoint id case-insensitively', async () => {
   const node = await startServer()
   await register(node, 'Foo-Bar')
   for (const label of ['Foo-Bar', 'foo-bar', 'FOO-BAR']) {
@@ -42,14 +42,14 @@ test('a host names an endpoint with capitals, in any case', async () => {
   }
 })
 
-test('the id as it is comes first, then the one in lower case', async () => {
+test('the Host header prefers an exact match of the endpoint id, then the lowercase id', async () => {
   const node = await startServer()
   for (const id of ['Shop', 'shop', 'SHOP']) await register(node, id)
   for (const id of ['Shop', 'shop', 'SHOP']) expect((await byHost(node, id)).body).toBe(id)
   expect((await byHost(node, 'sHOP')).body).toBe('shop')
 })
 
-test('a host that could be several endpoints is refused', async () => {
+test('a Host header that matches several endpoints only by case is rejected as ambiguous', async () => {
   const node = await startServer()
   for (const id of ['Shop', 'SHOP']) await register(node, id)
   expect(await byHost(node, 'shop')).toEqual(AMBIGUOUS)
@@ -57,21 +57,21 @@ test('a host that could be several endpoints is refused', async () => {
   expect((await ask(node, 'Host: h\r\nx-piko-endpoint: SHOP')).body).toBe('SHOP')
 })
 
-test('a field names an endpoint exactly', async () => {
+test('the x-piko-endpoint header is case-sensitive', async () => {
   const node = await startServer(['--proxy.hold', '0'])
   await register(node, 'Foo-Bar')
   expect((await ask(node, 'Host: h\r\nx-piko-endpoint: foo-bar')).status).toBe(502)
   expect((await ask(node, 'Host: h\r\nx-piko-endpoint: Foo-Bar')).status).toBe(200)
 })
 
-test('another node resolves hosts alike', async () => {
+test('case-insensitive host matching also works through another node', async () => {
   const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await register(owner, 'Foo-Bar')
   while ((await byHost(other, 'Foo-Bar')).status !== 200) await new Promise(setImmediate)
   expect(await byHost(other, 'foo-bar')).toEqual({ status: 200, body: 'Foo-Bar' })
 })
 
-test('a node warns of ids that a host cannot tell apart or name', async () => {
+test('a node warns about endpoint ids that differ only by case, or are not valid host labels', async () => {
   const node = await startServer()
   for (const id of ['Shop', 'shop', 'a.b']) await register(node, id)
   await register(node, ENDPOINT)
@@ -83,7 +83,7 @@ test('a node warns of ids that a host cannot tell apart or name', async () => {
   expect(named).toEqual([['shop'], ['a.b']])
 })
 
-test('a token for the id as it is registered lets a host in that names it otherwise', async () => {
+test('a token is checked against the registered endpoint id, not the casing in the Host header', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer(['--proxy.auth.hmac-secret-key', key.verifier])
   await register(node, 'Foo-Bar')
@@ -103,7 +103,7 @@ async function startWatched(upstream: HostPort, endpointId: string): Promise<Run
   return startAgent(upstream, { port: 9 }, { endpointId, flags })
 }
 
-test('an agent warns of an id that a host cannot name, whatever the node says', async () => {
+test('an HTTP agent warns locally about an endpoint id that is not a valid host label', async () => {
   const node = await startServer()
   const agent = await startWatched(node.addresses.upstream, 'a.b')
   expect(agent.log.fieldsOf(NO_HOST_LABEL)).toEqual([{ 'endpoint-id': 'a.b' }])
@@ -119,7 +119,7 @@ test('an agent warns of an id that a host cannot name, whatever the node says', 
 test.each([
   ['Foo', 'foo', 'Foo'],
   ['Äpfel, 100 % "quoted"', 'äpfel, 100 % "quoted"', 'Äpfel, 100 % "quoted"'],
-])('an agent warns of an id that differs from %j by case only', async (first, second, shown) => {
+])('an agent warns once about an endpoint id that differs from %j only by case', async (first, second, shown) => {
   const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   await register(owner, first)
   await knowsEndpoint(other, 'n1', { endpointId: first })
@@ -132,7 +132,7 @@ test.each([
   expect(agent.log.levelsOf('notice of a node')).toEqual(['warn'])
 })
 
-test('the logger of an SDK listener gets the notice', async () => {
+test("an SDK listener logs the node's notice about an id that differs only by case", async () => {
   const { node, url } = await startNode()
   await register(node, ENDPOINT.toUpperCase())
   const logger = new LogWatch()
@@ -145,7 +145,7 @@ test('the logger of an SDK listener gets the notice', async () => {
   ])
 })
 
-test('an agent that did not announce that it reads notices gets none', async () => {
+test('notices are only sent to agents that advertise the notices feature', async () => {
   const node = await startServer()
   await register(node, 'Foo')
   const noticeTo = async (features: string): Promise<string | undefined> => {

@@ -33,8 +33,8 @@ async function twoNodes(yaml = ''): Promise<[ClusterMember, ClusterMember]> {
 
 test.each([
   ['255 letters', 'x'.repeat(255)],
-  ['127 letters of two bytes and one of one', `${'ü'.repeat(127)}x`],
-])('an endpoint id of %s works on its node and through another', async (_what, endpointId) => {
+  ['255 bytes with multi-byte letters', `${'ü'.repeat(127)}x`],
+])('an endpoint id of %s works directly and through a relay', async (_what, endpointId) => {
   const [owner, other] = await twoNodes()
   await startAgent(owner.addresses.upstream, await service(), { endpointId })
   await knowsEndpoint(other, 'n1', { endpointId })
@@ -46,9 +46,9 @@ test.each([
 
 test.each([
   ['256 letters', 'x'.repeat(256)],
-  ['128 letters of two bytes', 'ü'.repeat(128)],
+  ['128 two-byte letters', 'ü'.repeat(128)],
   ['1000 letters', 'x'.repeat(1_000)],
-])('an endpoint id of %s is refused with the limit, wherever it comes in', async (_what, id) => {
+])('an endpoint id of %s is rejected on every route, with an error that states the limit', async (_what, id) => {
   const nodes = await twoNodes()
   const inPath = encodeURIComponent(id)
   const error = '{"error":"endpoint id is longer than 255 bytes"}'
@@ -68,7 +68,7 @@ test.each([
   await expect(dialEndpoint(id, { url: dialUrl })).rejects.toMatchObject({ status: 400 })
 })
 
-test("the id of a tenant counts: its endpoints' ids are shorter by it", async () => {
+test("a tenant's id counts towards the length limit of its endpoint ids", async () => {
   const nodes = await twoNodes(TENANTS)
   const [owner, other] = nodes
   const token = await signToken(acme, { exp: secondsFromNow(300), piko: {} })

@@ -38,7 +38,7 @@ const FAILURES: readonly Failure[] = [
     sdk: { own: `dial tcp 127.0.0.1:1: ${REFUSED}`, node: `dial tcp 127.0.0.1:1: ${REFUSED}` },
   },
   {
-    name: 'unknown name',
+    name: 'unknown hostname',
     service: async () => 'service.invalid:80',
     status: 502,
     cause: 'service_unreachable',
@@ -66,7 +66,7 @@ const FAILURES: readonly Failure[] = [
     sdk: { own: 'connection reset by peer', node: 'upstream unreachable: ' },
   },
   {
-    name: 'immediate end',
+    name: 'immediate close',
     service: raw((socket) => socket.once('data', () => socket.end())),
     status: 502,
     cause: 'service_failed',
@@ -77,7 +77,7 @@ const FAILURES: readonly Failure[] = [
     },
   },
   {
-    name: 'no HTTP',
+    name: 'non-HTTP response',
     service: raw((socket) => socket.once('data', () => socket.write('SSH-2.0-server\r\n\r\n'))),
     status: 502,
     cause: 'service_failed',
@@ -164,8 +164,8 @@ async function startFailingAgent(node: RunningServer, { service, cause }: Failur
   return startAgentOf(node.addresses.upstream, { port: 1 }, { endpointIds: [ENDPOINT], settings })
 }
 
-describe.each(FAILURES)('$name', (failure) => {
-  test('an agent and its node name the cause', async () => {
+describe.each(FAILURES)('service failure: $name', (failure) => {
+  test("the node's response and the agent's log give the cause", async () => {
     const node = await startServer(nodeFlags(failure))
     const agent = await startFailingAgent(node, failure)
     await node.log.logged('upstream connected')
@@ -173,7 +173,7 @@ describe.each(FAILURES)('$name', (failure) => {
     expect(await loggedReason(agent.log)).toContain(failure.agent)
   })
 
-  test('so does a node that relays the request', async () => {
+  test('a node that relays the request also gives the cause', async () => {
     const [owner, edge] = (await startCluster(2, { flags: nodeFlags(failure) })) as [
       ClusterMember,
       ClusterMember,
@@ -185,7 +185,7 @@ describe.each(FAILURES)('$name', (failure) => {
   })
 })
 
-test.each(FAILURES)('$name: an SDK program that forwards names it', async (failure) => {
+test.each(FAILURES)('$name: an SDK listener that forwards to the service reports the cause', async (failure) => {
   const node = await startServer(nodeFlags(failure))
   const logger = new LogWatch()
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
@@ -197,7 +197,7 @@ test.each(FAILURES)('$name: an SDK program that forwards names it', async (failu
   expect(logged['reason']).toContain(failure.sdk.own)
 })
 
-test('without proxy.error_detail clients get the kind of a failure only', async () => {
+test('without proxy.error_detail, clients get a generic error without the cause', async () => {
   const node = await startServer()
   await startFailingAgent(node, FAILURES[0] as Failure)
   await node.log.logged('upstream connected')

@@ -88,7 +88,7 @@ const WAYS: Record<string, () => Promise<{ proxy: HostPort; upstream: HostPort }
     startNodeProcess('n1', ['--workers=2', `--config.path=${settingsFile(YAML)}`]),
 }
 
-test.each(Object.keys(WAYS))('%s: no spelling of a path reaches what is denied', async (way) => {
+test.each(Object.keys(WAYS))('%s: no alternative spelling of a path reaches a denied endpoint or path', async (way) => {
   const { proxy, upstream } = await WAYS[way]!()
   const reached = await serve(upstream)
   for (const path of ['/', '/api']) await expect.poll(async () => ask(proxy, path)).toMatch('|/')
@@ -122,7 +122,7 @@ test.each(Object.keys(WAYS))('%s: no spelling of a path reaches what is denied',
   expect(statuses).toEqual(new Set([400, 403]))
 })
 
-test("a reload changes the paths, and a trusted proxy's prefix precedes Piko's", async () => {
+test("a reload updates path routes, and a trusted proxy's X-Forwarded-Prefix is prepended to Piko's", async () => {
   const node = await startServer([], YAML)
   const { proxy, upstream } = node.addresses
   await serve(upstream)
@@ -140,7 +140,7 @@ test("a reload changes the paths, and a trusted proxy's prefix precedes Piko's",
   })
 })
 
-test('no TLS connection passes through at a host with paths', async () => {
+test('TLS passthrough is disabled for a host with path routes', async () => {
   const node = await startServer(['--proxy.tls.passthrough=on'], YAML)
   const service = await HttpService.start((_, response) => void response.end())
   onTestFinished(async () => service.close())
@@ -162,7 +162,7 @@ const pathsWith = (www: object) => ({
   ],
 })
 
-test('each endpoint of a host has a session of its own', async () => {
+test('endpoints at different paths of one host have separate login sessions', async () => {
   const scene = await LoginScene.start()
   await scene.startNode({ access: LOGINS, proxy: pathsWith({ share_origin: true }) })
   const visitor = new Visitor(scene)
@@ -180,7 +180,7 @@ test('each endpoint of a host has a session of its own', async () => {
   expect((await visitor.ask(wiki)).text).toContain('Hello bob')
 })
 
-test('a public endpoint beside a login needs share_origin, also at run time', async () => {
+test('a public endpoint on the same host as a login endpoint requires share_origin, even for rules added at run time', async () => {
   const scene = await LoginScene.start()
   const proxy = pathsWith({})
   await expect(scene.startNode({ access: LOGINS, proxy })).rejects.toThrow('share_origin')
@@ -202,7 +202,7 @@ test('a public endpoint beside a login needs share_origin, also at run time', as
   })
 })
 
-test("a request cannot leave the path in an agent's addr", async () => {
+test("path traversal cannot escape the base path in an agent's addr", async () => {
   const node = await startServer()
   const { proxy, upstream } = node.addresses
   const reached = await serve(upstream, '/nas')

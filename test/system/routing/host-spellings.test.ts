@@ -37,7 +37,7 @@ const MALFORMED = [
 const key = makeSigningKey('HS256')
 const auth = { hmac_secret_key: key.verifier }
 
-test("a host below a tenant's domain stays in the tenant, or the domain is refused", async () => {
+test('every valid spelling of a tenant domain routes to the tenant, and malformed domains are rejected', async () => {
   const { addresses } = await startServer()
   const put = async (domains: readonly string[]) =>
     fetch(`http://${formatHostPort(addresses.admin)}/api/v1/tenants/acme.example.com`, {
@@ -75,18 +75,18 @@ const withTenants =
       upstream: { tenants: tenants.map(([id, domain]) => ({ id, auth, domains: [domain] })) },
     })
 
-test('the file refuses the same domains, and one domain in two spellings', () => {
+test('the config file rejects malformed tenant domains, and the same domain spelled two ways', () => {
   for (const domain of MALFORMED) expect(withTenants(['a', domain])).toThrow('is not a host name')
   expect(withTenants(['a', 'bücher.example'], ['b', '*.xn--bcher-kva.example.'])).toThrow('twice')
   expect(withTenants(['acme.example.com', 'acme.example.com'])).not.toThrow()
 })
 
-test.each(SPELLINGS)('a port that is reachable below %s takes the host %s', (domain, host) => {
+test.each(SPELLINGS)('a host allowlist for subdomains of %s accepts the host %s', (domain, host) => {
   const names = new HostNames([`.${domain.replace(/^\*?\./, '')}`])
   expect([names.includes(host), names.includes('shop.other.example')]).toEqual([true, false])
 })
 
-test('a page of an international origin is allowed as an operator writes it', async () => {
+test('an allowed origin written in Unicode matches its Punycode form', async () => {
   const flags = ['--upstream.allowed-origins=https://Bücher.example']
   const { addresses } = await startServer(flags)
   const statusFor = async (origin: string) => {

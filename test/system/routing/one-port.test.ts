@@ -40,7 +40,7 @@ async function statusOfDial(node, fields?, host?) {
   return Number(String(first).slice(9, 12))
 }
 
-test('an agent, a client and a forward use one host and port', async () => {
+test('with share_proxy_port, an agent, a client and piko forward all use one host and port', async () => {
   const node = await startServer(shared('127.0.0.1'))
   const { proxy } = node.addresses
   const service = await pathService()
@@ -52,7 +52,7 @@ test('an agent, a client and a forward use one host and port', async () => {
   expect(String((await send(address, { path: '/b' })).body)).toBe('/b')
 })
 
-test('over TLS, the only node stops without waiting for its tunnels as for clients', async () => {
+test('a single node with a shared TLS port shuts down without waiting for tunnels as if they were clients', async () => {
   const authority = new TestAuthority()
   const { cert, key } = authority.issue({ names: ['IP:127.0.0.1'] })
   const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
@@ -66,7 +66,7 @@ test('over TLS, the only node stops without waiting for its tunnels as for clien
   await node.stop()
 })
 
-test("the upstream port's keys and origins apply, and none claims its host", async () => {
+test("listeners on the shared port follow the upstream port's auth and origin rules, and cannot claim its host", async () => {
   const node = await startServer(shared(HOST))
   expect(await statusOfDial(node, '')).toBe(401)
   expect(await statusOfDial(node, `${WITH_TOKEN}Origin: https://other.example\r\n`)).toBe(403)
@@ -79,7 +79,7 @@ test("the upstream port's keys and origins apply, and none claims its host", asy
   expect([asked.status, 'x-piko-node' in asked.headers]).toEqual([426, true])
 })
 
-test('the host names no endpoint, and other hosts leave the path to services', async () => {
+test('the shared host routes to no endpoint, and on other hosts the upstream path goes to the service', async () => {
   const yaml = 'proxy: {hosts: [{host: "*.example.com", endpoint: piko}]}'
   const node = await startServer(shared(HOST), yaml)
   const { proxy, upstream } = node.addresses
@@ -91,7 +91,7 @@ test('the host names no endpoint, and other hosts leave the path to services', a
   expect(String((await ask('other.example.com', path)).body)).toBe(path)
 })
 
-test('no passthrough listener takes the host', async () => {
+test('a TLS passthrough listener cannot take over the shared host', async () => {
   const authority = new TestAuthority()
   const { cert, key } = authority.issue({ names: [`DNS:${HOST}`] })
   const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`, '--proxy.tls.passthrough=on']
@@ -107,7 +107,7 @@ test('no passthrough listener takes the host', async () => {
   expect(status).toBe(401)
 })
 
-test('tunnels count against the limits of the upstream port, not the proxy port', async () => {
+test("tunnels on the shared port count against the upstream port's limits, not the proxy port's", async () => {
   const node = await startServer([
     ...shared(HOST),
     '--proxy.limits.max-connections=1',
@@ -128,7 +128,7 @@ test('tunnels count against the limits of the upstream port, not the proxy port'
   })
 })
 
-test('a ban of the upstream port holds for listeners, and not for clients', async ({ skip }) => {
+test('on the shared port, an upstream port ban applies to listeners but not to clients', async ({ skip }) => {
   skip(WORKERS > 1, 'the test bans in the primary process')
   const node = await startServer([
     ...shared(HOST),
@@ -152,7 +152,7 @@ test('a ban of the upstream port holds for listeners, and not for clients', asyn
   expect((await client.message()).status).toBe(502)
 })
 
-test('it is off by default', async () => {
+test('upstream.share_proxy_port is off by default', async () => {
   const node = await startServer(shared(HOST).slice(1))
   expect(await statusOfDial(node)).toBe(502)
 })
@@ -162,11 +162,11 @@ test.each([
   [[SHARE, KEYS], '', 'needs upstream.public_url with one host'],
   [shared('*.example.com'), '', 'needs upstream.public_url with one host'],
   [shared(HOST), `proxy: {hosts: [{host: ${HOST}, endpoint: a}]}`, 'remove it from proxy.hosts'],
-])('mistake %#', (argv, yaml, text) => {
+])('an invalid share_proxy_port configuration is rejected (%#)', (argv, yaml, text) => {
   expect(() => loadConfig(serverConfig, { argv, file: settingsFile(yaml) })).toThrow(text)
 })
 
-test('it is refused together with client certificates of agents', () => {
+test('share_proxy_port is rejected together with upstream.tls.client_cas', () => {
   const { cert, key } = new TestAuthority().issue({ names: [`DNS:${HOST}`] })
   const files = [`cert=${cert}`, `key=${key}`, `client-cas=${cert}`]
   const argv = [...shared(HOST), ...files.map((file) => `--upstream.tls.${file}`)]

@@ -73,7 +73,7 @@ function eventsOf(node: RunningServer): string[] {
   return events
 }
 
-test('both ends notice an outage: the agent dials again, and a download goes on', async () => {
+test('during a network outage the agent reconnects, and a download on the old tunnel resumes afterwards', async () => {
   const [node, service] = [await startServer(), await startService()]
   const link = await StallingLink.to(node.addresses.upstream)
   const agent = await startAgent(link.address, service)
@@ -132,12 +132,12 @@ async function stalled({ flags = [], options = {}, fields = '', prepare = async 
   return { notice, node, service, link, url, log, listener, download, events }
 }
 
-describe('a silent tunnel', () => {
+describe('an unresponsive (silent) tunnel', () => {
   skipTestsIf(WORKERS > 1 ? 'the sessions of workers are in other processes' : undefined)
 
   const LOST = 'tunnel.disconnected keep-alive-timeout'
 
-  test('is used again if its listener has noticed nothing', async () => {
+  test('a silent tunnel returns to rotation if only the node noticed the outage', async () => {
     const { notice, node, service, link, download, events } = await stalled()
     notice('node')
     expect(events).toEqual([LOST])
@@ -150,7 +150,7 @@ describe('a silent tunnel', () => {
     expect([events, node.log.count('upstream connected')]).toEqual([[LOST, 'tunnel.connected'], 1])
   })
 
-  test('causes no event once replaced, neither when it responds nor at its end', async () => {
+  test('a silent tunnel that was replaced emits no further event when it recovers or closes', async () => {
     const { notice, node, link, download, events } = await stalled()
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
@@ -162,7 +162,7 @@ describe('a silent tunnel', () => {
     expect(await tunnelsOf(node)).toMatchObject([{ moving: false }])
   })
 
-  test('ends after its time at both ends, with the true reason', async () => {
+  test('both ends close a silent tunnel after the outage timeout, and log the keep-alive timeout as the reason', async () => {
     const { notice, node, log, download, events } = await stalled({
       flags: ['--stream.outage-timeout', '1s'],
       options: { outageTimeoutMs: 1_000 },
@@ -182,7 +182,7 @@ describe('a silent tunnel', () => {
   test.each([
     ['node', { flags: ['--stream.outage-timeout', '0'] }],
     ['listener', { options: { outageTimeoutMs: 0 } }],
-  ])('is not kept by the node if the time of the %s is 0', async (_, scene) => {
+  ])('the node closes a silent tunnel immediately if the outage timeout of the %s is 0', async (_, scene) => {
     const { notice, node } = await stalled(scene)
     notice('node')
     expect([node.log.count('upstream silent'), node.log.count('upstream disconnected')]).toEqual([
@@ -201,7 +201,8 @@ describe('a silent tunnel', () => {
     ['tenant', ofTenant],
   ] as const
 
-  test.each(ONE_PLACE)('leaves the one place of its %s to the next', async (_, scene) => {
+  test.each(ONE_PLACE)('a silent tunnel does not count against the tunnel limit of its %s, so its replacement ' +
+    'can connect', async (_, scene) => {
     const { notice, node, link, download } = await stalled(await scene())
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
@@ -210,7 +211,8 @@ describe('a silent tunnel', () => {
     expect(node.log.count('listener refused')).toBe(0)
   })
 
-  test.each(ONE_PLACE)('also if only its listener noticed (%s)', async (_, scene) => {
+  test.each(ONE_PLACE)('a replacement can connect at the tunnel limit even if only the listener noticed the ' +
+    'outage (%s limit)', async (_, scene) => {
     const { notice, node, link, download } = await stalled(await scene())
     notice('listener')
     link.resume()
@@ -219,7 +221,7 @@ describe('a silent tunnel', () => {
     await download.finish()
   })
 
-  test.each(ONE_PLACE)('does not get back a place of its %s that is taken', async (_, make) => {
+  test.each(ONE_PLACE)('a recovered tunnel stays out of rotation if the tunnel limit of its %s was reached meanwhile', async (_, make) => {
     const scene = await make()
     const { notice, node, link, url, download } = await stalled(scene)
     notice('node')
@@ -231,7 +233,7 @@ describe('a silent tunnel', () => {
     await download.finish()
   })
 
-  test('is not kept beyond as many again as the node may have', async () => {
+  test('a node keeps at most max_tunnels silent tunnels', async () => {
     const { notice, node, service, link } = await stalled(await ONE_PLACE[0][1]())
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
@@ -244,7 +246,7 @@ describe('a silent tunnel', () => {
     ])
   })
 
-  test('is not kept beyond eight of a tenant with a small quota', async () => {
+  test('a tenant with a small quota keeps at most eight silent tunnels', async () => {
     const scene = await ofTenant()
     const { notice, node, service, link } = await stalled({
       ...scene,
@@ -269,7 +271,7 @@ describe('a silent tunnel', () => {
       'an operator',
       async (api, node) => api.get('disconnectTunnel', { params: (await tunnelsOf(node))[0] }),
     ],
-  ])('is ended by %s', async (_, act) => {
+  ])('a silent tunnel is closed by %s', async (_, act) => {
     const options = { token: await signToken(key, { jti: 'one' }) }
     const { notice, node, download } = await stalled({ flags: AUTH, options })
     notice('node')
@@ -278,7 +280,7 @@ describe('a silent tunnel', () => {
     expect(await node.log.entry('upstream disconnected')).toMatchObject({ reason: 'closed' })
   })
 
-  test('passes on no request whose caller was revoked while it waited', async () => {
+  test('a request stuck on a silent tunnel is not forwarded if its caller was revoked meanwhile', async () => {
     const fields = `Authorization: Bearer ${await signToken(key, { jti: 'caller' })}\r\n`
     const flags = ['--proxy.auth.hmac-secret-key', key.verifier]
     const { notice, node, service, link, download } = await stalled({ flags, fields })
@@ -292,7 +294,7 @@ describe('a silent tunnel', () => {
     expect([(await post.message()).status, service.accepted]).toEqual([401, 1])
   })
 
-  test('is ended by the expiry of its token', async () => {
+  test('a silent tunnel is closed when its token expires', async () => {
     const options = { token: async () => signToken(key, { exp: secondsFromNow(3) }) }
     const { notice, node, download } = await stalled({ flags: AUTH, options })
     notice('node')
@@ -300,7 +302,7 @@ describe('a silent tunnel', () => {
     expect(node.log.count('upstream token expired')).toBe(1)
   })
 
-  test('renews its token after it was replaced, for as long as its streams last', async () => {
+  test('a replaced tunnel keeps renewing its token while it has open streams', async () => {
     let lifeSeconds = 4
     const options = { token: async () => signToken(key, { exp: secondsFromNow(lifeSeconds) }) }
     const { notice, node, link, download } = await stalled({ flags: AUTH, options })
@@ -312,7 +314,7 @@ describe('a silent tunnel', () => {
     await download.finish()
   })
 
-  test('holds up the shutdown of neither end', async () => {
+  test('a silent tunnel does not delay the shutdown of the node or the listener', async () => {
     const flags = ['--grace-period', '10m', '--stream.outage-timeout', '10m']
     const { notice, node, listener } = await stalled({ flags, options: { outageTimeoutMs: 6e5 } })
     notice('node', 'listener')
@@ -322,9 +324,9 @@ describe('a silent tunnel', () => {
   })
 
   test.each([
-    ['its own node', 0],
+    ['the same node', 0],
     ['another node', 1],
-  ])('keeps only the requests from %s that cannot be repeated', async (_, entry) => {
+  ])('a silent tunnel keeps only non-retryable requests, and the rest are retried (entry: %s)', async (_, entry) => {
     const notice = hasten()
     const [nodes, service] = [await startCluster(2), await startService()]
     const [owner, edge] = [nodes[0], nodes[entry]]
@@ -352,7 +354,7 @@ describe('a silent tunnel', () => {
   })
 })
 
-test.each([-1, Number.NaN, 900_001, '1s'])('outageTimeoutMs %s is refused', async (value) => {
+test.each([-1, Number.NaN, 900_001, '1s'])('listen rejects an outageTimeoutMs of %s', async (value) => {
   await expect(listen(ENDPOINT, { outageTimeoutMs: value })).rejects.toMatchObject({
     code: 'invalid-option',
   })

@@ -47,14 +47,14 @@ test.each([
   ['shop.eu.example.com', 'Shop'],
   // No rule: the first label.
   ['books.piko.example.com', 'books'],
-])('a request for the host %s reaches %s', async (host, endpointId) => {
+])('a request for the host %s is routed to the endpoint %s', async (host, endpointId) => {
   const node = await startServer([], HOSTS)
   await register(node, 'Shop')
   await register(node, 'books')
   expect(await ask(node, host)).toBe(endpointId)
 })
 
-test('x-piko-endpoint goes before the host, unless it is turned off', async () => {
+test('x-piko-endpoint takes precedence over the host, unless proxy.endpoint_header is false', async () => {
   const field = 'x-piko-endpoint: books\r\n'
   const node = await startServer([], HOSTS)
   const strict = await startServer(['--proxy.endpoint-header=false'], HOSTS)
@@ -67,7 +67,7 @@ test('x-piko-endpoint goes before the host, unless it is turned off', async () =
   expect(await ask(strict, 'localhost', field)).toBe('400')
 })
 
-test('a token has to permit the endpoint that the host leads to', async () => {
+test('a token must permit the endpoint that a custom domain maps to', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer(['--proxy.auth.hmac-secret-key', key.verifier], HOSTS)
   await register(node, 'Shop')
@@ -79,7 +79,7 @@ test('a token has to permit the endpoint that the host leads to', async () => {
   for (const other of ['app', 'shop', 'books']) expect(await askAs(other)).toBe('401')
 })
 
-test('a domain leads to the endpoint of its tenant, and to no other tenant', async () => {
+test("a custom domain routes to its tenant's endpoint, and a header cannot select another tenant", async () => {
   const [acme, other] = [makeSigningKey('HS256'), makeSigningKey('HS256')]
   const yaml = `proxy:
   hosts:
@@ -125,7 +125,7 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise(setImmediate)
 }
 
-test('a listener claims a host, and every node knows it', async () => {
+test('a host claimed by a listener is routed on every node', async () => {
   const flags = ['--upstream.auth.hmac-secret-key', KEY.verifier]
   const [owner, other] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await claim(owner, 'shop', 'App.customer.com,*.shops.example')
@@ -135,7 +135,7 @@ test('a listener claims a host, and every node knows it', async () => {
   }
 })
 
-test('a host that the token does not permit is refused, and logged', async () => {
+test('a claim for a host that the token does not permit is rejected and logged', async () => {
   const node = await startServer(['--upstream.auth.hmac-secret-key', KEY.verifier])
   const agent = await claim(node, 'shop', 'bank.example', ['*.customer.com'])
   const refused = 'refused by the server; giving up'
@@ -148,7 +148,7 @@ test('a host that the token does not permit is refused, and logged', async () =>
   ])
 })
 
-test('of two endpoints that claim a host one wins, and the other is told', async () => {
+test('when two endpoints claim the same host, one wins and the other gets a notice', async () => {
   const flags = ['--upstream.auth.hmac-secret-key', KEY.verifier]
   const [first, second] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await claim(first, 'alpha', 'app.customer.com')

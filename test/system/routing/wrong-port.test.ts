@@ -37,7 +37,7 @@ async function statusOf(
 }
 
 test.each(['proxy', 'admin', 'gossip'] as const)(
-  'an agent at the %s port logs which port it is and which setting to change',
+  'an agent pointed at the %s port logs which port it reached and which setting to change',
   async (port) => {
     expect(await agentAt(port)).toBe(
       `HOST is the ${port} port of a Piko node; ` +
@@ -47,13 +47,13 @@ test.each(['proxy', 'admin', 'gossip'] as const)(
   },
 )
 
-test('the gossip port of a cluster with a secret is recognised, too', async () => {
+test('an agent also recognises the gossip port of a cluster that has a secret', async () => {
   const secret = 'a cluster secret of at least 32 bytes'
   expect(await agentAt('gossip', ['--cluster.secret', secret])).toMatch(/^HOST is the gossip port/)
 })
 
 test.each(['upstream', 'admin', 'gossip'] as const)(
-  'a forward at the %s port logs which port it is and which setting to change',
+  'piko forward pointed at the %s port logs which port it reached and which setting to change',
   async (port) => {
     expect(await forwardTo(port)).toBe(
       `HOST is the ${port} port of a Piko node; ` +
@@ -63,7 +63,7 @@ test.each(['upstream', 'admin', 'gossip'] as const)(
 )
 
 test.each(['proxy', 'upstream', 'gossip'] as const)(
-  'piko status and piko health at the %s port print which port it is',
+  'piko status and piko health pointed at the %s port print which port they reached',
   async (port) => {
     const reason =
       `URL is the ${port} port of a Piko node; ` +
@@ -75,7 +75,7 @@ test.each(['proxy', 'upstream', 'gossip'] as const)(
   },
 )
 
-test('a proxy port that wants a token is recognised, and no token is blamed', async () => {
+test('a proxy port that requires a token is reported as the wrong port, not as a token error', async () => {
   const keyed = ['--proxy.auth.hmac-secret-key', 'k'.repeat(32)]
   expect(await agentAt('proxy', keyed)).toMatch(/^HOST is the proxy port/)
   for (const command of [['health'], ['status', 'endpoints'], ['admin', 'drain', 'n1']]) {

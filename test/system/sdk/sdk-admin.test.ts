@@ -10,7 +10,7 @@ const SERVICE = { port: 1 }
 
 const adminUrl = ({ port }: { readonly port: number }) => `http://127.0.0.1:${port}`
 
-test('events: misses and repeats nothing when its node stops', async () => {
+test('events: fails over to another node without missing or repeating an event', async () => {
   const [first, second] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   let port = first.addresses.admin
   const url = adminUrl(await startBalancer(() => [port]))
@@ -50,7 +50,7 @@ test('presence: an endpoint is unknown, then online, then gone', async () => {
   await expect.poll(async () => presence(ENDPOINT, { url })).toMatchObject({ state: 'gone' })
 })
 
-test('endpoints: yields those that match, with the token of the program', async () => {
+test('endpoints: yields the endpoints that match a search, using the given admin token', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
   await startAgentOf(node.addresses.upstream, SERVICE, { endpointIds: ['pump-2', 'a', 'pump-1'] })

@@ -16,7 +16,7 @@ function fail(): never {
   throw BUG
 }
 
-test('a logger that throws: the listener opens one tunnel, and close ends it', async () => {
+test('when the logger throws, the listener still opens one tunnel, serves and closes', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode()
   const logger: ClientLogger = { debug: fail, info: fail, warn: fail, error: fail }
@@ -29,7 +29,7 @@ test('a logger that throws: the listener opens one tunnel, and close ends it', a
   expect(new Set(errors)).toEqual(new Set([BUG]))
 })
 
-test('an onStatus that throws: listen resolves, and the exception surfaces once', async () => {
+test('when onStatus throws, listen still resolves, and each exception is reported as uncaught once', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode()
   const statuses: string[] = []
@@ -50,7 +50,7 @@ test('an onStatus that throws: listen resolves, and the exception surfaces once'
   expect(node.log.count('upstream connected')).toBe(1)
 })
 
-test('a handler of connected that throws: the listener serves on after a reconnect', async () => {
+test('when a "connected" handler throws, the listener still serves after a reconnect', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode()
   const listener = await startListener(url, { backoff: { minMs: 10, maxMs: 20 } })
@@ -70,7 +70,7 @@ test('a handler of connected that throws: the listener serves on after a reconne
   expect(next.node.log.count('upstream connected')).toBe(1)
 })
 
-test('a handler of connection that throws: its client is reset, others are served', async () => {
+test('when a "connection" handler throws, that client is reset and later ones are served', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode(['--proxy.hold', '0s'])
   const listener = await startListener(url)
@@ -81,7 +81,7 @@ test('a handler of connection that throws: its client is reset, others are serve
   expect(new Set(errors)).toEqual(new Set([BUG]))
 })
 
-test('a data handler that throws: its connection ends, others do not notice', async () => {
+test('when a "data" handler throws, only that connection is closed', async () => {
   const errors = uncaughtErrors()
   const { node, url, dialUrl } = await startNode()
   const listener = await startListener(url)
@@ -105,7 +105,7 @@ test('a data handler that throws: its connection ends, others do not notice', as
   expect(node.log.count('upstream disconnected')).toBe(0)
 })
 
-test('a write callback that throws: only its connection ends', async () => {
+test('when a write callback throws, only that connection is closed', async () => {
   const errors = uncaughtErrors()
   const { node, url, dialUrl } = await startNode()
   const listener = await startListener(url)
@@ -120,7 +120,7 @@ test('a write callback that throws: only its connection ends', async () => {
   expect(node.log.count('upstream disconnected')).toBe(0)
 })
 
-test('an onError that throws: the client still gets its 500', async () => {
+test('when onError throws, the client still gets a 500', async () => {
   const errors = uncaughtErrors()
   const { node, url } = await startNode()
   await startServing(url, fail, { onError: fail })

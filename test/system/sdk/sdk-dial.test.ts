@@ -16,7 +16,7 @@ import { makeSigningKey, signToken } from '../../support/token-keys.ts'
 
 /** Connections of the SDK to endpoints, and what HTTP clients make of them. */
 
-test('a connection carries bytes both ways, and each side ends by itself', async () => {
+test('a dialled connection carries data in both directions, and supports half-close', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url, { allowHalfOpen: true })
   const socket = await dial(ENDPOINT, { url: dialUrl, allowHalfOpen: true })
@@ -33,7 +33,7 @@ test('a connection carries bytes both ways, and each side ends by itself', async
   expect(await text(socket)).toBe('answer')
 })
 
-test('one side that breaks off is a reset at the other', async () => {
+test('destroying one end of a connection raises a reset error at the other end', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   const socket = await dial(ENDPOINT, { url: dialUrl })
@@ -44,7 +44,7 @@ test('one side that breaks off is a reset at the other', async () => {
   expect((await failed)[0]).toMatchObject({ name: 'PikoError', code: 'reset' })
 })
 
-test('4 MiB come back as they were sent', async () => {
+test('4 MiB of echoed data arrive intact', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   listener.on('connection', (connection) => connection.pipe(connection))
@@ -57,7 +57,7 @@ test('4 MiB come back as they were sent', async () => {
   expect(Buffer.concat(received).equals(sent)).toBe(true)
 })
 
-test('an endpoint without upstreams is an error that may pass', async () => {
+test('dialling an endpoint without upstreams fails with a retryable error', async () => {
   const { dialUrl } = await startNode()
   await expect(dial('unserved', { url: dialUrl })).rejects.toMatchObject({
     code: 'no-upstream',
@@ -67,7 +67,7 @@ test('an endpoint without upstreams is an error that may pass', async () => {
   })
 })
 
-test('the signal of a dial cancels it', async () => {
+test('aborting the signal cancels a pending dial', async () => {
   const { dialUrl } = await startNode()
   const program = new AbortController()
   const dialled = dial('unserved', { url: dialUrl, signal: program.signal })
@@ -75,7 +75,7 @@ test('the signal of a dial cancels it', async () => {
   await expect(dialled).rejects.toMatchObject({ code: 'aborted', retryable: false })
 })
 
-test('a connection is broken off by the signal that it was dialled with', async () => {
+test("aborting the dial's signal also resets the established connection", async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   const program = new AbortController()
@@ -88,7 +88,7 @@ test('a connection is broken off by the signal that it was dialled with', async 
   expect(other).toMatchObject({ code: 'reset' })
 })
 
-test('a logger hears of every dial, and of no token', async () => {
+test('every dial is logged, without the token', async () => {
   const { url, dialUrl } = await startNode()
   await startListener(url)
   const logger = new LogWatch()
@@ -108,7 +108,7 @@ test('a logger hears of every dial, and of no token', async () => {
   expect(JSON.stringify(logger.everything())).not.toContain('c2VjcmV0')
 })
 
-test("a tenant's endpoint is listened at and dialled by its name", async () => {
+test("listen and dial reach a tenant's endpoint with the tenantId option", async () => {
   const key = makeSigningKey('HS256')
   const tenant = `{ id: acme, auth: { hmac_secret_key: ${key.verifier} } }`
   const { url, dialUrl } = await startNode([], `upstream: { tenants: [${tenant}] }`)
@@ -123,11 +123,11 @@ test.each([
   ['', {}, 'endpoint: is empty'],
   [ENDPOINT, { url: 'piko' }, 'url: piko is neither an http nor an https URL'],
   [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: is neither an http nor an https URL'],
-])('dial(%j, %j) is refused: %s', async (endpoint, options, message) => {
+])('dial(%j, %j) is rejected: %s', async (endpoint, options, message) => {
   await expect(dial(endpoint, options)).rejects.toMatchObject({ code: 'invalid-option', message })
 })
 
-test('connections are forwarded to a service, and refused ones are logged', async () => {
+test('forwardTo forwards connections to a service, and logs when the service is unreachable', async () => {
   const { url, dialUrl } = await startNode()
   const service = createTcpServer((socket) => socket.pipe(socket))
   service.listen(0, 'localhost')
@@ -149,7 +149,7 @@ test('connections are forwarded to a service, and refused ones are logged', asyn
   expect(() => listener.forwardTo('nowhere')).toThrow('address: nowhere is')
 })
 
-test('connections are forwarded to a service that speaks TLS', async () => {
+test('forwardTo forwards connections to a TLS service', async () => {
   const { url, dialUrl } = await startNode()
   const authority = new TestAuthority()
   const certificate = readCertificate(authority.issue())
@@ -171,7 +171,7 @@ test('connections are forwarded to a service that speaks TLS', async () => {
   expect(() => listener.forwardTo(address, { cert: 'x' })).toThrow('serviceTls: cannot be used')
 })
 
-test('a connection that waited to be forwarded to a dead service is reset and logged', async () => {
+test('a queued connection is reset and logged when forwardTo points at an unreachable service', async () => {
   const { url, dialUrl } = await startNode()
   const logger = new LogWatch()
   const listener = await startListener(url, { logger })
@@ -182,7 +182,7 @@ test('a connection that waited to be forwarded to a dead service is reset and lo
   expect(logger.fieldsOf('service unreachable')).toHaveLength(1)
 })
 
-test('a connection whose service cannot be reached goes to another listener', async () => {
+test('a connection whose service is unreachable is retried on another listener', async () => {
   const { url, dialUrl } = await startNode()
   const logger = new LogWatch()
   const live = await startListener(url)
@@ -219,7 +219,7 @@ async function startUpstream(kind: (typeof UPSTREAMS)[number]): Promise<string> 
   return dialUrl
 }
 
-test.each(UPSTREAMS)('node:http reaches an endpoint of a %s', async (kind) => {
+test.each(UPSTREAMS)('node:http reaches an endpoint through EndpointAgent (upstream: %s)', async (kind) => {
   const agent = new EndpointAgent({ url: await startUpstream(kind) })
   for (const path of ['/one', '/two']) {
     const [response] = (await once(get(`http://${ENDPOINT}${path}`, { agent }), 'response')) as [
@@ -229,7 +229,7 @@ test.each(UPSTREAMS)('node:http reaches an endpoint of a %s', async (kind) => {
   }
 })
 
-test.each(UPSTREAMS)('fetch reaches an endpoint of a %s', async (kind) => {
+test.each(UPSTREAMS)('fetch reaches an endpoint through endpointConnector (upstream: %s)', async (kind) => {
   const url = await startUpstream(kind)
   const dispatcher = new Agent({ connect: endpointConnector({ url }), pipelining: 0 })
   onTestFinished(async () => dispatcher.close())
@@ -240,7 +240,7 @@ test.each(UPSTREAMS)('fetch reaches an endpoint of a %s', async (kind) => {
   expect(await Promise.all(bodies)).toEqual(bodies.map((_, i) => `/${i} body ${i}`))
 })
 
-test('an HTTP client hears why its endpoint cannot be reached', async () => {
+test('HTTP clients get the Piko error code when an endpoint is unreachable', async () => {
   const { dialUrl: url } = await startNode()
   const sent = get('http://unserved/', { agent: new EndpointAgent({ url }) })
   expect((await once(sent, 'error'))[0]).toMatchObject({ code: 'no-upstream' })

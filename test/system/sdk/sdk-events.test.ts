@@ -31,7 +31,7 @@ async function restart(node: RunningServer, flags: readonly string[] = []): Prom
   return startServer(['--upstream.bind-addr', `127.0.0.1:${port}`, ...flags])
 }
 
-test('a node that leaves is told of though a tunnel to another one stands', async () => {
+test('a listener emits "draining" when one node drains, even though its other tunnel stays open', async () => {
   const nodes = await startCluster(2, { flags: ['--grace-period', '20s'] })
   const [leaving, staying] = nodes as [ClusterMember, ClusterMember]
   let live = nodes
@@ -45,7 +45,7 @@ test('a node that leaves is told of though a tunnel to another one stands', asyn
   expect(staying.log.count('upstream disconnected')).toBe(0)
 })
 
-test('a token that is refused later is told of, and the next one opens the tunnel', async () => {
+test('a listener emits "unauthorized" when its token is rejected on reconnect, and connects with the next token', async () => {
   const keys = [makeSigningKey('HS256'), makeSigningKey('HS256')] as const
   const flags = keys.map(({ verifier }) => ['--upstream.auth.hmac-secret-key', verifier])
   const [old, fresh] = (await Promise.all(keys.map(async (key) => signToken(key)))) as [
@@ -65,7 +65,7 @@ test('a token that is refused later is told of, and the next one opens the tunne
   await once(listener, 'connected')
 })
 
-test('without a token function the listener gives up', async () => {
+test('a listener with a static token gives up when the token is rejected on reconnect', async () => {
   const keys = [makeSigningKey('HS256'), makeSigningKey('HS256')] as const
   const flags = keys.map(({ verifier }) => ['--upstream.auth.hmac-secret-key', verifier])
   const first = await startServer(flags[0])
@@ -84,7 +84,7 @@ test('without a token function the listener gives up', async () => {
   expect(heard.at(-1)).toBe('unauthorized')
 })
 
-test('ready: cluster resolves when every node of two serves the endpoint', async () => {
+test('with ready: "cluster", listen resolves only when both nodes serve the endpoint', async () => {
   const nodes = await startCluster(2, { flags: ['--proxy.hold', '0s'] })
   const url = urlOf(await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream)))
   const listener = await startListener(url, { ready: 'cluster' })

@@ -24,7 +24,7 @@ function processWarnings(): Error[] {
   return warnings
 }
 
-test('a token that is refused while the body of a loop runs: the next step throws', async () => {
+test('if the token is rejected while a for-await body is running, the next iteration throws', async () => {
   const errors = uncaughtErrors()
   const keys = [makeSigningKey('HS256'), makeSigningKey('HS256')] as const
   const first = await startServer(['--upstream.auth.hmac-secret-key', keys[0].verifier])
@@ -53,16 +53,16 @@ test('a token that is refused while the body of a loop runs: the next step throw
 })
 
 test.each<[string, unknown, ListenOptions, string]>([
-  ['an endpoint that is undefined', undefined, {}, 'endpoint: must be a string, and is undefined'],
-  ['a token function without a result', ENDPOINT, { token: noToken }, 'token: must be a string'],
+  ['an undefined endpoint', undefined, {}, 'endpoint: must be a string, and is undefined'],
+  ['a token function that returns nothing', ENDPOINT, { token: noToken }, 'token: must be a string'],
   [
     'a duration that is not a number',
     ENDPOINT,
     { connectTimeoutMs: Number.NaN },
     'must be above 0',
   ],
-  ['a label without a value', ENDPOINT, { labels: { Region: 'eu' } }, 'labels: Region is invalid'],
-])('%s is an invalid option', async (_, endpoint, options, message) => {
+  ['an invalid label name', ENDPOINT, { labels: { Region: 'eu' } }, 'labels: Region is invalid'],
+])('listen rejects %s as an invalid option', async (_, endpoint, options, message) => {
   const { url } = await startNode()
   await expect(listen(endpoint as string, { url, ...options })).rejects.toMatchObject({
     code: 'invalid-option',
@@ -75,7 +75,7 @@ function noToken(): string {
   return undefined as unknown as string
 }
 
-test('a connectTimeoutMs of Infinity is no limit', async () => {
+test('a connectTimeoutMs of Infinity disables the timeout', async () => {
   const { node, url, dialUrl } = await startNode()
   const listener = await startListener(url, { connectTimeoutMs: Infinity })
   listener.on('connection', (connection) => connection.end(OK))
@@ -84,7 +84,7 @@ test('a connectTimeoutMs of Infinity is no limit', async () => {
   connection.destroy()
 })
 
-test('an aborted dial has the reason of the signal as its cause', async () => {
+test("the error of an aborted dial has the signal's reason as its cause", async () => {
   const { dialUrl } = await startNode()
   const reason = new Error('the user left')
   const signal = AbortSignal.abort(reason)
@@ -98,7 +98,7 @@ test('an aborted dial has the reason of the signal as its cause', async () => {
   await expect(dialled).rejects.toMatchObject({ code: 'aborted', cause: reason })
 })
 
-test('one signal closes many listeners, without a warning about a leak', async () => {
+test('one signal can close many listeners without a listener leak warning', async () => {
   const warnings = processWarnings()
   const { url } = await startNode()
   const program = new AbortController()
@@ -111,7 +111,7 @@ test('one signal closes many listeners, without a warning about a leak', async (
   expect(warnings).toEqual([])
 })
 
-test('no connection is open after shutdown', async () => {
+test('shutdown() closes every open connection', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   const client = await dial(ENDPOINT, { url: dialUrl })
@@ -121,7 +121,7 @@ test('no connection is open after shutdown', async () => {
   expect(listener.connectionCount).toBe(0)
 })
 
-test('a connection that the program never reads closes with its client', async () => {
+test('a connection that the program never reads is closed when its client closes', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   listener.on('connection', (connection) => connection.end('hello'))
@@ -131,7 +131,7 @@ test('a connection that the program never reads closes with its client', async (
   await expect.poll(() => listener.connectionCount).toBe(0)
 })
 
-test('a loop beside a handler of connection throws instead of waiting', async () => {
+test('iterating a listener that has a "connection" handler throws instead of hanging', async () => {
   const { url } = await startNode()
   const listener = await startListener(url)
   const waiting = listener[Symbol.asyncIterator]().next()
@@ -142,7 +142,7 @@ test('a loop beside a handler of connection throws instead of waiting', async ()
   })
 })
 
-test('a listener whose connections are not handled warns after 5 s', async () => {
+test('a listener warns after 5 s if nothing accepts its connections', async () => {
   const { url, dialUrl } = await startNode()
   const logger = new LogWatch()
   await startListener(url, { logger })
@@ -156,7 +156,7 @@ test('a listener whose connections are not handled warns after 5 s', async () =>
   expect(waiting).toBe(1)
 })
 
-test('an unreachable server is one warning, and an error after startTimeoutMs', async () => {
+test('an unreachable server causes one warning, and an error after startTimeoutMs', async () => {
   const warnings = processWarnings()
   const { node, url } = await startNode()
   await node.stop()
@@ -170,7 +170,7 @@ test('an unreachable server is one warning, and an error after startTimeoutMs', 
   ])
 })
 
-test('the address of a request is that which connected to the node', async () => {
+test("a request's remote address is that of the peer that connected to the node", async () => {
   const { node, url } = await startNode(['--proxy.trusted-proxies', '127.0.0.1/32'])
   const listener = await startListener(url)
   const app = express()
@@ -182,7 +182,7 @@ test('the address of a request is that which connected to the node', async () =>
   expect(await (await ask(node, '/', { headers })).json()).toEqual(['198.51.100.3', 'IPv4'])
 })
 
-test('a TCP client cannot forge its address', async () => {
+test('a TCP client cannot spoof its address with X-Forwarded-For', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   listener.serve(createServer((request, response) => response.end(request.socket.remoteAddress)))
@@ -193,7 +193,7 @@ test('a TCP client cannot forge its address', async () => {
   expect(response.toString()).toMatch(/\r\n\r\n127\.0\.0\.1$/)
 })
 
-test("getConnInfo of Hono's node server reads the address", async () => {
+test('a Hono handler can read the client address where getConnInfo expects it', async () => {
   const { node, url } = await startNode()
   const app = new Hono<{ Bindings: HandlerFacts }>()
   // What the helper reads.

@@ -33,7 +33,7 @@ test('listener.serve: an HTTP/2 server gets the body and responds with trailers'
   expect(String(response.body) === body).toBe(true)
 })
 
-test('listener.serve: a response without a body may announce trailers', async () => {
+test('listener.serve: a response without a body can declare a Trailer header', async () => {
   const node = await startServing((stream) => {
     stream.respond({ trailer: 'x-sum' }, { endStream: true })
   })
@@ -42,7 +42,7 @@ test('listener.serve: a response without a body may announce trailers', async ()
   }
 })
 
-test('listener.serve: a truncated response of an HTTP/2 server never ends cleanly', async () => {
+test('listener.serve: a truncated response from an HTTP/2 server is an error for the client', async () => {
   const node = await startServing((stream) => {
     stream.on('error', () => {}).respond({})
     stream.write('part', () => stream.session?.destroy())
@@ -52,7 +52,7 @@ test('listener.serve: a truncated response of an HTTP/2 server never ends cleanl
   await expect(response.text()).rejects.toThrow('terminated')
 })
 
-test('listener.serve: a gRPC server needs no port', async () => {
+test('listener.serve: serves a gRPC server that listens on no port', async () => {
   const { node, url } = await startNode()
   const service = await GrpcService.start(ServerCredentials.createInsecure())
   const listener = await startListener(url)

@@ -12,7 +12,7 @@ import { ask, startListener, startNode } from '../../support/sdk.ts'
 
 const OK = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi'
 
-test('a server without a port answers what comes through a listener', async () => {
+test('listener.serve passes requests to an HTTP server that listens on no port', async () => {
   const { node, url } = await startNode(['--proxy.forwarded', 'append'])
   const listener = await startListener(url)
   const server = createServer((request, response) => {
@@ -31,7 +31,7 @@ test('a server without a port answers what comes through a listener', async () =
   expect(server.listening).toBe(false)
 })
 
-test('an Express app is served in one line, large bodies included', async () => {
+test('listener.serve serves an Express app, including large bodies', async () => {
   const { node, url } = await startNode()
   const app = express()
   app.post('/echo', (request, response) => void request.pipe(response))
@@ -46,7 +46,7 @@ test('an Express app is served in one line, large bodies included', async () => 
   while (listener.connectionCount > 0) await new Promise(setImmediate)
 })
 
-test('connections wait until the program accepts them, by event or by iterating', async () => {
+test('connections are queued until the program accepts them, by event or by iteration', async () => {
   const { node, url } = await startNode()
   const listener = await startListener(url)
   const early = ask(node)
@@ -60,7 +60,7 @@ test('connections wait until the program accepts them, by event or by iterating'
   expect(await (await ask(node)).text()).toBe('hi')
 })
 
-test('a connection that breaks off before the program accepted it is removed', async () => {
+test('a connection that is reset before the program accepts it is removed from the queue', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   const hasWaiting = async (count: number) => {
@@ -76,7 +76,7 @@ test('a connection that breaks off before the program accepted it is removed', a
   next.destroy()
 })
 
-test('clients that break off do not end a program that hears of no errors', async () => {
+test('a client reset does not crash a program that has no "error" handler', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   const closed = new Promise<Error | null>((resolve) => {
@@ -92,7 +92,7 @@ test('clients that break off do not end a program that hears of no errors', asyn
   expect(await closed).toMatchObject({ code: 'reset' })
 })
 
-test('iterating ends when the listener is closed', async () => {
+test('iteration ends when the listener is closed', async () => {
   const { url } = await startNode()
   const listener = await startListener(url)
   const seen: Connection[] = []
@@ -104,7 +104,7 @@ test('iterating ends when the listener is closed', async () => {
   expect(seen).toEqual([])
 })
 
-test('a closed listener takes nothing more, and finishes what it has', async () => {
+test('close() stops accepting connections and lets open ones finish', async () => {
   const { node, url } = await startNode()
   const listener = await startListener(url)
   const asked = ask(node)
@@ -117,7 +117,7 @@ test('a closed listener takes nothing more, and finishes what it has', async () 
   expect((await ask(node)).status).toBe(502)
 })
 
-test('shutdown breaks off what is open', async () => {
+test('shutdown() aborts open connections', async () => {
   const { node, url } = await startNode(['--proxy.hold', '0s'])
   const listener = await startListener(url)
   const asked = ask(node, '/', { method: 'POST', body: 'x' })
@@ -128,7 +128,7 @@ test('shutdown breaks off what is open', async () => {
   expect((await asked).status).toBe(502)
 })
 
-test('a disposed listener is closed', async () => {
+test('Symbol.asyncDispose closes the listener', async () => {
   const { url } = await startNode()
   const listener = await startListener(url)
   const closed = once(listener, 'close')
@@ -136,7 +136,7 @@ test('a disposed listener is closed', async () => {
   expect(await closed).toEqual([])
 })
 
-test('a listener says what becomes of its tunnel, and comes back', async () => {
+test('a listener emits "reconnecting" when it loses its tunnel, and "connected" when it is back', async () => {
   const first = await startServer()
   const port = first.addresses.upstream.port
   const logger = new LogWatch()
@@ -157,7 +157,7 @@ test('a listener says what becomes of its tunnel, and comes back', async () => {
   expect(await (await ask(second)).text()).toBe('hi')
 })
 
-test('a program that waits for a server can call it off', async () => {
+test('aborting the signal cancels a listen() that is waiting for the server', async () => {
   const free = await startServer()
   await free.stop()
   const program = new AbortController()
@@ -169,7 +169,7 @@ test('a program that waits for a server can call it off', async () => {
   await expect(listening).rejects.toMatchObject({ code: 'aborted', retryable: false })
 })
 
-test('an open listener is closed by the signal', async () => {
+test('aborting the signal closes an open listener', async () => {
   const { url } = await startNode()
   const program = new AbortController()
   const listener = await startListener(url, { signal: program.signal })
@@ -195,7 +195,7 @@ async function startRefusing(status: number) {
   return { url: `http://127.0.0.1:${(server.address() as { port: number }).port}`, tokens }
 }
 
-test('a token that is refused is not tried again', async () => {
+test('listen does not retry a static token that was rejected', async () => {
   const { url, tokens } = await startRefusing(401)
   await expect(listen(ENDPOINT, { url, token: 'wrong' })).rejects.toMatchObject({
     code: 'unauthorized',
@@ -206,12 +206,12 @@ test('a token that is refused is not tried again', async () => {
   expect(tokens).toEqual(['Bearer wrong'])
 })
 
-test('a URL that leads elsewhere is an error at once', async () => {
+test('listen fails immediately when the URL returns 404', async () => {
   const { url } = await startRefusing(404)
   await expect(listen(ENDPOINT, { url })).rejects.toMatchObject({ code: 'rejected', status: 404 })
 })
 
-test('a token function is asked at every attempt', async () => {
+test('a token function is called for every connection attempt', async () => {
   const { url, tokens } = await startRefusing(503)
   let count = 0
   const program = new AbortController()
@@ -239,14 +239,14 @@ test.each([
   [ENDPOINT, { tunnels: 2, connections: 3 }, 'tunnels and connections are two names of one option'],
   [ENDPOINT, { tls: { cert: 'x' } }, 'tls: cannot be used'],
   [ENDPOINT, { backoff: { minMs: 99_999 } }, 'backoff: minMs must be above 0'],
-])('listen(%j, %j) is refused: %s', async (endpoint, options, message) => {
+])('listen(%j, %j) is rejected: %s', async (endpoint, options, message) => {
   await expect(listen(endpoint, options)).rejects.toMatchObject({
     code: 'invalid-option',
     message: expect.stringContaining(message) as string,
   })
 })
 
-test('a slow reader holds its own sender up, and loses nothing', async () => {
+test('a slow reader applies backpressure to its sender, and loses no data', async () => {
   const { node, url } = await startNode()
   const listener = await startListener(url)
   const client = await dialPort(node.addresses.proxy)

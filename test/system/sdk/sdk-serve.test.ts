@@ -9,7 +9,7 @@ import { ask, startNode, startServing } from '../../support/sdk.ts'
 
 /** Fetch handlers as upstreams: `serve`. */
 
-test('a handler sees the request as the client made it', async () => {
+test("a handler receives the client's method, URL, headers and body", async () => {
   const { node, url } = await startNode()
   await startServing(url, async (request, facts) => {
     const { method, url: asked, headers } = request
@@ -33,7 +33,7 @@ test('a handler sees the request as the client made it', async () => {
   })
 })
 
-test('status, fields and each cookie reach the client', async () => {
+test("a handler's status, headers and each Set-Cookie reach the client", async () => {
   const { node, url } = await startNode()
   await startServing(url, () => {
     const headers = new Headers({ 'x-one': '1' })
@@ -47,7 +47,7 @@ test('status, fields and each cookie reach the client', async () => {
   expect(response.headers.getSetCookie()).toEqual(['a=1; Path=/', 'b=2'])
 })
 
-test('a Hono app is a handler', async () => {
+test('a Hono app works as a handler', async () => {
   const { node, url } = await startNode()
   const app = new Hono()
   app.get('/hello/:name', (context) => context.text(`hello ${context.req.param('name')}`))
@@ -55,7 +55,7 @@ test('a Hono app is a handler', async () => {
   expect(await (await ask(node, '/hello/you')).text()).toBe('hello you')
 })
 
-test('both bodies stream', async () => {
+test('request and response bodies are both streamed', async () => {
   const { node, url } = await startNode()
   await startServing(url, ({ body }) => new Response(body))
   const client = await dialPort(node.addresses.proxy)
@@ -72,7 +72,7 @@ test('both bodies stream', async () => {
   expect(received).toContain('1\r\nb\r\n')
 })
 
-test('a handler learns that its client has left', async () => {
+test("the request's signal is aborted when the client disconnects", async () => {
   const { node, url } = await startNode(['--proxy.http.half-close-timeout', '500ms'])
   const handled: AbortSignal[] = []
   await startServing(url, async ({ signal }) => {
@@ -90,7 +90,7 @@ test('a handler learns that its client has left', async () => {
   while (!signal.aborted) await new Promise(setImmediate)
 })
 
-test('a handler that fails answers 500, and says why in the log', async () => {
+test('a handler that throws results in a 500, and the error is logged', async () => {
   const { node, url } = await startNode()
   const logger = new LogWatch()
   await startServing(
@@ -111,7 +111,7 @@ test('a handler that fails answers 500, and says why in the log', async () => {
 test.each([
   ['TRACE', ENDPOINT],
   ['GET', 'a_b%'],
-])('what is no request to fetch answers 400: %s with Host %s', async (method, host) => {
+])('a request that the Fetch API cannot represent gets 400: %s with Host %s', async (method, host) => {
   const { node, url } = await startNode()
   const logger = new LogWatch()
   await startServing(url, () => new Response('handled'), { logger })
@@ -121,7 +121,7 @@ test.each([
   expect(logger.count('the handler failed')).toBe(0)
 })
 
-test('an answer that breaks off never looks complete', async () => {
+test('a response body that fails midway reaches the client as an error, not as a complete response', async () => {
   const { node, url } = await startNode()
   const logger = new LogWatch()
   let fail = (): void => {}
@@ -161,7 +161,8 @@ test.each([
   ['deflate', deflateSync(TEXT)],
   ['br', brotliCompressSync(TEXT)],
   ['gzip, br', brotliCompressSync(gzipSync(TEXT))],
-])('a response that fetch has decoded reaches the client whole: %s', async (encoding, body) => {
+])('a proxied response that fetch has decompressed reaches the client intact, without ' +
+  'Content-Encoding: %s', async (encoding, body) => {
   const { node, url } = await startNode()
   const service = await encodingService(encoding, body)
   await startServing(url, async (request) => fetch(service, { headers: request.headers }))
@@ -170,7 +171,7 @@ test.each([
   expect(await response.text()).toBe(TEXT)
 })
 
-test('a response that fetch cannot decode keeps its coding', async () => {
+test('a proxied response that fetch cannot decode keeps its Content-Encoding', async () => {
   const { node, url } = await startNode()
   const service = await encodingService('x-own', Buffer.from(TEXT))
   await startServing(url, async () => fetch(service))
@@ -180,7 +181,7 @@ test('a response that fetch cannot decode keeps its coding', async () => {
   expect(await response.text()).toBe(TEXT)
 })
 
-test('a response to HEAD keeps what it says of the body', async () => {
+test('a proxied HEAD response keeps its Content-Encoding and Content-Length', async () => {
   const { node, url } = await startNode()
   const body = gzipSync(TEXT)
   const service = await encodingService('gzip', body)
@@ -190,7 +191,7 @@ test('a response to HEAD keeps what it says of the body', async () => {
   expect(response.headers.get('content-length')).toBe(String(body.length))
 })
 
-test('a body that the handler itself has encoded stays so', async () => {
+test('a body that the handler compressed itself is sent unchanged', async () => {
   const { node, url } = await startNode()
   const headers = { 'content-encoding': 'gzip' }
   await startServing(url, () => new Response(gzipSync(TEXT), { headers }))
@@ -202,7 +203,7 @@ test('a body that the handler itself has encoded stays so', async () => {
 test.each([
   ['longer', '3'],
   ['shorter', '5'],
-])('a body that is %s than its Content-Length breaks off', async (what, length) => {
+])('a response whose body is %s than its Content-Length is aborted', async (what, length) => {
   const { node, url } = await startNode()
   const logger = new LogWatch()
   const headers = { 'content-length': length }

@@ -45,21 +45,21 @@ async function floodingServer({ opening, frame }: (typeof FLOODS)[number]) {
   return { address, url: `http://127.0.0.1:${port}` }
 }
 
-test.each(FLOODS)('an agent leaves a server that floods it with $name', async (flood) => {
+test.each(FLOODS)('an agent disconnects from a server that floods it with $name', async (flood) => {
   const { address } = await floodingServer(flood)
   const { log } = await startAgent(address, { port: 1 })
   const { reason } = await log.entry('disconnected', () => true)
   expect(reason).toContain('too many frames without content')
 })
 
-test.each(FLOODS)('a connection of the SDK is reset by a flood of $name', async (flood) => {
+test.each(FLOODS)('an SDK connection is reset when the server floods it with $name', async (flood) => {
   const { url } = await floodingServer(flood)
   const socket = await dial(ENDPOINT, { url })
   const [error] = await once(socket, 'error')
   expect(error).toMatchObject({ name: 'PikoError', code: 'reset' })
 })
 
-test.each(FLOODS)('a forward resets its client when $name flood it', async (flood) => {
+test.each(FLOODS)('piko forward resets its client when the server floods it with $name', async (flood) => {
   const { address } = await floodingServer(flood)
   const forward = await startForward(address)
   expect(await endAt(forward.address)).toBe('reset')

@@ -22,7 +22,7 @@ const TUNNEL = `GET /piko/v1/upstream/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`
 /** Strangers of these tests come from the loopback address. */
 const NOBODY_EXEMPT = (port: string) => [`--${port}.limits.exempt`, '192.0.2.1']
 
-test('every counted limit is a setting, or is said to be none', () => {
+test('every limit in the metrics is either a setting or a known fixed limit', () => {
   const leaves = [...leavesOf(serverConfig)]
   const settings = new Set(leaves.map(({ path }) => path.join('.')))
   const fixed = LIMITS.filter((limit) => !settings.has(limit))
@@ -41,7 +41,7 @@ test('every counted limit is a setting, or is said to be none', () => {
 })
 
 test.each(['proxy', 'upstream', 'admin'] as const)(
-  'the %s port has a connection too many from one address: 429, and it closes',
+  'the %s port answers 429 and closes when one IP exceeds max_connections_per_address',
   async (port) => {
     const limit = [`--${port}.limits.max-connections-per-address`, '2']
     const node = await startServer([...NOBODY_EXEMPT(port), ...limit])
@@ -60,7 +60,7 @@ test.each(['proxy', 'upstream', 'admin'] as const)(
   },
 )
 
-test('exempt clients and trusted proxies may open any number of connections', async () => {
+test('exempt clients and trusted proxies are not subject to max_connections_per_address', async () => {
   const one = ['--proxy.limits.max-connections-per-address', '1']
   const trusted = ['--proxy.trusted-proxies', '127.0.0.1', ...NOBODY_EXEMPT('proxy')]
   for (const flags of [one, [...one, ...trusted]]) {
@@ -73,7 +73,7 @@ test('exempt clients and trusted proxies may open any number of connections', as
   }
 })
 
-test('a connection too many altogether is closed unread', async () => {
+test('a connection beyond max_connections is closed without a response', async () => {
   const node = await startServer(['--proxy.limits.max-connections', '1'])
   const first = await dialPort(node.addresses.proxy)
   const second = await dialPort(node.addresses.proxy)
@@ -83,7 +83,7 @@ test('a connection too many altogether is closed unread', async () => {
   expect(await exceeded(node, 'proxy.limits.max_connections')).toBe(1)
 })
 
-test('a head that is too slow gets a 408, one too large and one too long a 431', async () => {
+test('slow headers get a 408, and oversized or too many headers get a 431', async () => {
   const node = await startServer([
     '--proxy.http.read-header-timeout=500ms',
     '--proxy.http.max-header-bytes=2KiB',
@@ -102,7 +102,7 @@ test('a head that is too slow gets a 408, one too large and one too long a 431',
   expect(await Promise.all(counts)).toEqual([1, 1, 1])
 })
 
-test('a body that stands still gets a 408, and the service sees its connection close', async () => {
+test("a stalled request body gets a 408, and the service's connection is closed", async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--proxy.http.read-timeout', '1s'],
   })
@@ -116,7 +116,7 @@ test('a body that stands still gets a 408, and the service sees its connection c
   expect(await exceeded(piko.node, 'proxy.http.read_timeout')).toBe(1)
 })
 
-test('a body whose upstream does not read is not the client’s fault', async () => {
+test('the read timeout does not fire when a body stalls because the service is not reading', async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--proxy.http.read-timeout', '1s', '--proxy.timeout', '4s'],
   })
@@ -129,7 +129,7 @@ test('a body whose upstream does not read is not the client’s fault', async ()
   expect(await exceeded(piko.node, 'proxy.http.read_timeout')).toBe(0)
 })
 
-test('a client that takes nothing of its answer is cut, and the service sees it', async () => {
+test("the write timeout disconnects a client that does not read its response, and closes the service's connection", async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--proxy.http.write-timeout', '1s'],
   })
@@ -144,7 +144,7 @@ test('a client that takes nothing of its answer is cut, and the service sees it'
   expect(await exceeded(piko.node, 'proxy.http.write_timeout')).toBe(1)
 })
 
-test('a tunnel too many gets a 503, and one too many from one address a 429', async () => {
+test('a tunnel beyond max_tunnels gets 503, and one beyond max_tunnels_per_address gets 429', async () => {
   for (const [flag, status] of [
     ['max-tunnels', 503],
     ['max-tunnels-per-address', 429],
@@ -166,7 +166,7 @@ test('a tunnel too many gets a 503, and one too many from one address a 429', as
   }
 })
 
-test('who does not ask for a tunnel in time gets a 408', async () => {
+test('a client that does not finish the tunnel handshake in time gets a 408', async () => {
   const node = await startServer(['--upstream.limits.handshake-timeout', '200ms'])
   const wire = await dialPort(node.addresses.upstream)
   wire.send('GET /piko')
@@ -187,7 +187,7 @@ async function listener(flags: readonly string[]): Promise<{ node: RunningServer
 const message = (payload: Uint8Array): Uint8Array =>
   encodeRaw({ opcode: OP.binary, payload, mask: [1, 2, 3, 4] })
 
-test('a WebSocket message that is too big ends its tunnel, and says so', async () => {
+test('an oversized WebSocket message closes its tunnel with code 1009', async () => {
   const { node, wire } = await listener(['--upstream.limits.max-message-bytes', '600KiB'])
   // The node begins with a ping.
   await wire.bytes(14)
@@ -198,7 +198,7 @@ test('a WebSocket message that is too big ends its tunnel, and says so', async (
   expect(await exceeded(node, 'upstream.limits.max_message_bytes')).toBe(1)
 })
 
-test('a flood of pings ends its tunnel', async () => {
+test('a flood of yamux pings closes the tunnel', async () => {
   const { node, wire } = await listener([])
   const ping = Buffer.from('000200010000000000000001', 'hex')
   wire.send(message(Buffer.concat(Array.from({ length: 3_000 }, () => ping))))
@@ -206,7 +206,7 @@ test('a flood of pings ends its tunnel', async () => {
   expect(await exceeded(node, 'flood')).toBe(1)
 })
 
-test('who floods gets no connection to the upstream port for a while', async () => {
+test('a client that floods its tunnel is temporarily banned from the upstream port, but not the proxy port', async () => {
   const { node, wire } = await listener([...NOBODY_EXEMPT('upstream')])
   const shortRead = message(Uint8Array.of(0))
   wire.send(Buffer.concat(Array.from({ length: 20_100 }, () => shortRead)))
@@ -225,7 +225,7 @@ test('who floods gets no connection to the upstream port for a while', async () 
 })
 
 test.each(['proxy', 'upstream'] as const)(
-  'a client that floods the %s port with malformed heads gets no response for a while',
+  'a client that floods the %s port with malformed requests is temporarily banned',
   async (port) => {
     const node = await startServer(NOBODY_EXEMPT(port))
     const strangers: Wire[] = []
@@ -247,7 +247,7 @@ test.each(['proxy', 'upstream'] as const)(
 )
 
 test.each(['proxy', 'upstream'] as const)(
-  'who sends the %s port a head without an end gets no answer for a while',
+  'a client that sends endless headers to the %s port is temporarily banned',
   async (port) => {
     const node = await startServer(NOBODY_EXEMPT(port))
     const endless = await dialPort(node.addresses[port])
@@ -285,7 +285,7 @@ function floodOf({ frame, ...more }: (typeof CHEAP_FRAMES)[number]): Uint8Array 
   return Buffer.concat([first, ...Array.from({ length: 30_000 }, () => one)])
 }
 
-test.each(CHEAP_FRAMES)('a flood of WebSocket $name ends its tunnel, and bans', async (cheap) => {
+test.each(CHEAP_FRAMES)('a flood of WebSocket $name closes the tunnel and bans the client', async (cheap) => {
   const { node, wire } = await listener(NOBODY_EXEMPT('upstream'))
   wire.send(floodOf(cheap))
   const { reason } = await node.log.entry('upstream disconnected', () => true)
@@ -295,8 +295,8 @@ test.each(CHEAP_FRAMES)('a flood of WebSocket $name ends its tunnel, and bans', 
   await expect.poll(async () => exceeded(node, 'upstream.limits.flood_ban')).toBe(1)
 })
 
-describe.each(PLACEMENTS)('on the TCP route, client and upstream on %s', (placement) => {
-  test.each(CHEAP_FRAMES)('a flood of $name ends its connection, and bans', async (cheap) => {
+describe.each(PLACEMENTS)('TCP route with client and upstream on %s', (placement) => {
+  test.each(CHEAP_FRAMES)('a flood of WebSocket $name closes the TCP connection and bans the client', async (cheap) => {
     const { edge, service } = await tcpPiko(placement, [], NOBODY_EXEMPT('proxy'))
     const client = await dialPort(edge.addresses.proxy)
     client.send(`GET /_piko/v1/tcp/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`)
@@ -310,7 +310,7 @@ describe.each(PLACEMENTS)('on the TCP route, client and upstream on %s', (placem
   })
 })
 
-test('a tunnel with as many streams as it may have gets no more', async () => {
+test('a request gets 502 when the only tunnel is at max_streams_per_tunnel', async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--upstream.limits.max-streams-per-tunnel', '1'],
   })
@@ -327,7 +327,7 @@ test('a tunnel with as many streams as it may have gets no more', async () => {
   expect(await exceeded(piko.node, limit)).toBeGreaterThanOrEqual(1)
 })
 
-test('unread responses are cut at the limit of the node, others continue', async () => {
+test('at max_buffered_bytes, unread responses are aborted while other responses continue', async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--limits.max-buffered-bytes', '1MiB'],
   })

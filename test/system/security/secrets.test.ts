@@ -28,7 +28,7 @@ async function startServer(file: string) {
   return { server, url: (port: string) => `http://127.0.0.1:${ports[`${port}-port`]}` }
 }
 
-test('no secret is in a log, an error, the status, the metrics or the process list', async () => {
+test('no secret appears in logs, errors, status pages, metrics or the process list', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-secrets-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const key = makeSigningKey('HS256')

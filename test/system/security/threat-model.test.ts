@@ -44,7 +44,7 @@ async function answerTo(
   return `${status} ${error}`.trim()
 }
 
-test('Without `proxy.auth` clients reach any endpoint; with it those of their token', async () => {
+test('Without `proxy.auth` clients reach any endpoint; with it, only those that their token permits', async () => {
   const open = await startServer()
   expect(await answerTo(open, 'proxy', GET())).toBe('502 no available upstreams')
   const node = await startServer(AUTH('proxy'))
@@ -53,7 +53,7 @@ test('Without `proxy.auth` clients reach any endpoint; with it those of their to
   expect(await answerTo(node, 'proxy', GET(BEARER(ENDPOINT)))).toBe('502 no available upstreams')
 })
 
-test('No client forges its origin to a service, or shows it the token for Piko', async () => {
+test('A client cannot spoof forwarding headers to a service, and its Piko token is not forwarded', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: AUTH('proxy') })
   const client = await piko.dial()
   client.send(
@@ -73,7 +73,7 @@ test('No client forges its origin to a service, or shows it the token for Piko',
   expect(text).toMatch(/x-forwarded-for: .*127\.0\.0\.1$/m)
 })
 
-test('No client gets the NTLM or Negotiate login of another client', async () => {
+test("No client inherits another client's NTLM or Negotiate login", async () => {
   const service = await NtlmService.start()
   const node = await startServer()
   await startAgent(node.addresses.upstream, service)
@@ -87,7 +87,7 @@ test('No client gets the NTLM or Negotiate login of another client', async () =>
   for (let i = 0; i < 8; i++) expect(await answerTo(node, 'proxy', GET())).toBe('401')
 })
 
-test('A client that is slow, silent or endless loses its connection', async () => {
+test('A client that sends its headers slowly, sends nothing or sends endless headers is disconnected', async () => {
   const node = await startServer(['--proxy.http.read-header-timeout', '300ms'])
   for (const [bytes, answer] of [
     ['', ''],
@@ -100,7 +100,7 @@ test('A client that is slow, silent or endless loses its connection', async () =
   }
 })
 
-test('Invalid tokens keep no valid client out, and a flood of them bans the address', async () => {
+test("Invalid tokens do not lock out valid clients, and a flood of them bans the sender's IP", async () => {
   const node = await startServer([...AUTH('proxy'), '--proxy.limits.exempt=192.0.2.1'])
   const stranger = connect({
     host: '127.0.0.1',
@@ -117,7 +117,7 @@ test('Invalid tokens keep no valid client out, and a flood of them bans the addr
   await node.log.entry('limit exceeded', ({ limit }) => limit === 'bad_tokens')
 })
 
-test('A TCP client that floods with frames that carry nothing loses its connection', async () => {
+test('A TCP client that floods the node with empty WebSocket frames is disconnected', async () => {
   const { edge, service } = await tcpPiko('one node')
   const client = await dialPort(edge.addresses.proxy)
   client.send(REGISTER().replace('/piko/v1/upstream/', '/_piko/v1/tcp/'))
@@ -128,7 +128,7 @@ test('A TCP client that floods with frames that carry nothing loses its connecti
   await Promise.all([client.ending(), connection.ending()])
 })
 
-test('A web page of another origin opens no TCP connection through the proxy port', async () => {
+test('A cross-origin web page cannot open a TCP connection through the proxy port', async () => {
   const node = await startServer()
   const path = `/_piko/v1/tcp/${ENDPOINT}`
   const ask = (origin: string) => REGISTER(`Origin: ${origin}\r\n`).replace(/(?<=^GET )\S+/, path)
@@ -138,7 +138,7 @@ test('A web page of another origin opens no TCP connection through the proxy por
   expect(await answerTo(node, 'proxy', ask('http://h'))).toBe('502 no available upstreams')
 })
 
-test('Without `upstream.auth` agents serve any endpoint; with it those of a token', async () => {
+test('Without `upstream.auth` agents can serve any endpoint; with it, only those that their token permits', async () => {
   const registered = '101'
   const open = await startServer()
   expect(await answerTo(open, 'upstream', REGISTER())).toBe(registered)
@@ -154,7 +154,7 @@ function frame(hex: string): Uint8Array {
   return encodeRaw({ opcode: OP.binary, payload: Buffer.from(hex, 'hex'), mask: [1, 2, 3, 4] })
 }
 
-test('An agent gets requests of its own endpoint only, and cannot open a stream', async () => {
+test('An agent only receives requests for its own endpoint, and cannot open a stream', async () => {
   const node = await startServer()
   const agent = await dialPort(node.addresses.upstream)
   agent.send(REGISTER())
@@ -168,7 +168,7 @@ test('An agent gets requests of its own endpoint only, and cannot open a stream'
   expect(agent.pending).toBe('')
 })
 
-test('An agent that breaks rules or floods loses its tunnel, and other agents do not', async () => {
+test('An agent that violates the protocol or floods loses its tunnel, without affecting other agents', async () => {
   const { piko, service } = await pikoWithRawService()
   const pings = Buffer.concat(
     Array.from({ length: 2_000 }, () => frame('000200010000000000000001')),
@@ -187,7 +187,7 @@ test('An agent that breaks rules or floods loses its tunnel, and other agents do
   expect((await client.message()).status).toBe(200)
 })
 
-test('A web page of another origin does not register as an upstream', async () => {
+test('A cross-origin web page cannot register as an upstream', async () => {
   const node = await startServer()
   const ask = (origin: string) => REGISTER(`Origin: ${origin}\r\n`)
   const answer = await answerTo(node, 'upstream', ask('https://evil.example'))
@@ -195,7 +195,7 @@ test('A web page of another origin does not register as an upstream', async () =
   expect(await answerTo(node, 'upstream', ask('http://h'))).toBe('101')
 })
 
-test('Without `admin.auth` no web page reads the admin port by a name of its own', async () => {
+test('Without `admin.auth`, a web page cannot read the admin port through DNS rebinding', async () => {
   const node = await startServer()
   for (const path of ['/metrics', '/status/upstream/endpoints', '/status/gossip/nodes']) {
     const ask = (host: string) => `GET ${path} HTTP/1.1\r\nHost: ${host}\r\n\r\n`
@@ -204,7 +204,7 @@ test('Without `admin.auth` no web page reads the admin port by a name of its own
   }
 })
 
-test('Without `admin.auth` clients read status and metrics, and cannot write to them', async () => {
+test('Without `admin.auth`, clients can read status and metrics but cannot modify them', async () => {
   const node = await startServer()
   for (const path of ['/metrics', '/status/upstream/endpoints', '/status/cluster/nodes']) {
     expect((await adminPage(node, path)).status).toBe(200)
@@ -215,7 +215,7 @@ test('Without `admin.auth` clients read status and metrics, and cannot write to 
   }
 })
 
-test('Without `admin.auth` only a loopback port takes actions and shows requests', async () => {
+test('Without `admin.auth`, only a loopback admin port accepts actions and shows live requests', async () => {
   const statuses = async ({ addresses }: RunningServer, fields = {}): Promise<number[]> => {
     const api = `http://127.0.0.1:${addresses.admin.port}/api/v1`
     const headers = { 'content-type': 'application/json', ...fields }
@@ -234,7 +234,7 @@ test('Without `admin.auth` only a loopback port takes actions and shows requests
   expect(await statuses(exposed)).toEqual([403, 403, 403])
 })
 
-test('With `admin.auth` a client without a token reads liveness and readiness only', async () => {
+test('With `admin.auth`, a client without a token can only read liveness and readiness', async () => {
   const node = await startServer(AUTH('admin'))
   const statuses = async (paths: readonly string[]) =>
     Promise.all(paths.map(async (path) => (await adminPage(node, path)).status))
@@ -243,7 +243,7 @@ test('With `admin.auth` a client without a token reads liveness and readiness on
   expect(await statuses(closed)).toEqual([401, 401, 401, 401])
 })
 
-test('A token for an endpoint reads nothing from an admin port that shares its key', async () => {
+test('An endpoint token cannot read from an admin port that shares its key', async () => {
   const node = await startServer([...AUTH('admin'), ...AUTH('upstream')])
   for (const path of ['/metrics', '/status/cluster/nodes', '/status/upstream/endpoints']) {
     const bytes = `GET ${path} HTTP/1.1\r\nHost: h\r\n${BEARER(ENDPOINT)}\r\n`
@@ -252,7 +252,7 @@ test('A token for an endpoint reads nothing from an admin port that shares its k
   }
 })
 
-test('With `?forward=` a node asks members only, and once only: never in circles', async () => {
+test('`?forward=` only reaches cluster members, and forwards at most once, so it cannot loop', async () => {
   const [n1, n2] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const local = '/status/cluster/nodes/local'
   for (const [query, status, id] of [
@@ -281,7 +281,7 @@ test('Without `cluster.secret` any host can become a node and receive requests',
   expect(await agent.until(ENDPOINT)).toContain('GET / HTTP/1.1')
 })
 
-test('With `cluster.secret` a host without it cannot join and learns nothing', async () => {
+test('With `cluster.secret`, a host that lacks the secret can neither join nor learn about the cluster', async () => {
   const n1 = await startMember('n1', ['--cluster.secret', SECRET])
   const { host, port } = n1.addresses.gossip
   const join = ['--cluster.join', `${host}:${port}`, '--cluster.join-timeout', '500ms']
@@ -296,7 +296,7 @@ test('With `cluster.secret` a host without it cannot join and learns nothing', a
   }
 })
 
-test('Logs show no token, cookie, query or value of a header named like a credential', async () => {
+test('Logs contain no tokens, cookies, query strings or values of credential-like headers', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: AUTH('proxy') })
   const own = token([])
   const client = await piko.dial()

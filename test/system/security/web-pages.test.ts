@@ -71,7 +71,7 @@ async function statusFor(
   return Number.parseInt(await handshake(node, route, fields), 10)
 }
 
-test.each(PLACEMENTS)('no route lets a page of another origin in (%s)', async (placement) => {
+test.each(PLACEMENTS)('every WebSocket route rejects a foreign Origin with 403 (%s)', async (placement) => {
   const { edge } = await startTcpEdge(placement, await RawService.start())
   for (const route of EVERY_ROUTE) {
     const answers = await Promise.all(
@@ -81,7 +81,7 @@ test.each(PLACEMENTS)('no route lets a page of another origin in (%s)', async (p
   }
 })
 
-test.each(EVERY_ROUTE)('the %s route lets programs and its own pages in', async (route) => {
+test.each(EVERY_ROUTE)('the %s route accepts non-browser clients and same-origin pages', async (route) => {
   const { edge } = await startTcpEdge('one node', await RawService.start())
   for (const page of [
     { host: 'localhost:8000' },
@@ -98,14 +98,14 @@ test.each(EVERY_ROUTE)('the %s route lets programs and its own pages in', async 
   }
 })
 
-test.each(EVERY_ROUTE)('the %s route refuses more than one Origin', async (route) => {
+test.each(EVERY_ROUTE)('the %s route rejects more than one Origin header', async (route) => {
   const node = await startServer()
   const host = 'Host: localhost:8000'
   const own = 'Origin: http://localhost:8000'
   expect(await handshake(node, route, [host, own, own])).toBe('403 more than one origin')
 })
 
-test.each(EVERY_ROUTE)('the %s route lets listed origins in, and names the list', async (route) => {
+test.each(EVERY_ROUTE)('the %s route accepts origins in allowed_origins, and its 403 names that setting', async (route) => {
   const { port } = ROUTES[route]
   const flag = `--${port}.allowed-origins`
   const node = await startServer([flag, 'https://App.example.com:443,chrome-extension://abcd'])
@@ -126,7 +126,7 @@ test.each(EVERY_ROUTE)('the %s route lets listed origins in, and names the list'
   expect(await metricOf(node, refused)).toBe(3)
 })
 
-test.each(EVERY_ROUTE)('the %s route lets every page in where the list says so', async (route) => {
+test.each(EVERY_ROUTE)('the %s route accepts any origin when allowed_origins is *', async (route) => {
   const node = await startServer([`--${ROUTES[route].port}.allowed-origins`, '*'])
   await register(node)
   for (const origin of FOREIGN) {
@@ -134,7 +134,7 @@ test.each(EVERY_ROUTE)('the %s route lets every page in where the list says so',
   }
 })
 
-test.each(EVERY_ROUTE)('a name made to resolve to loopback opens no %s route', async (route) => {
+test.each(EVERY_ROUTE)('the %s route rejects a DNS rebinding page on a loopback port', async (route) => {
   const { edge } = await startTcpEdge('one node', await RawService.start())
   const page = { host: 'evil.example:8000', origin: 'http://evil.example:8000' }
   expect(await statusFor(edge, route, page)).toBe(403)
@@ -143,7 +143,7 @@ test.each(EVERY_ROUTE)('a name made to resolve to loopback opens no %s route', a
   expect(await statusFor(edge, route, { ...page, more })).toBe(101)
 })
 
-test('the pages of a service open its own WebSockets from any origin', async () => {
+test('a WebSocket upgrade to a service is forwarded regardless of its Origin', async () => {
   const service = await RawService.start()
   const { edge } = await startTcpEdge('one node', service)
   const client = await dialPort(edge.addresses.proxy)
@@ -169,7 +169,7 @@ async function adminStatuses(
   return (await Promise.all(answers)).map((answer) => Number.parseInt(answer, 10))
 }
 
-test('the admin port without keys answers no name that is not its own', async () => {
+test('without auth, the admin port rejects unknown Host headers, except for health checks', async () => {
   const node = await startServer()
   for (const host of ['evil.example', 'evil.example:8002', 'localhost.evil.example', 'svc.evil']) {
     expect([host, await adminStatuses(node, host)]).toEqual([host, [403, 403, 403, 403]])
@@ -186,7 +186,7 @@ test('the admin port without keys answers no name that is not its own', async ()
   )
 })
 
-test('the admin port answers its own names and those that are listed', async () => {
+test('the admin port accepts local and internal hostnames, and those in admin.hosts', async () => {
   const node = await startServer([
     '--admin.hosts=piko.example.com,.corp.example,*.lab.example',
     '--admin.advertise-addr=n1.advertised.example:8002',
@@ -213,7 +213,7 @@ test('the admin port answers its own names and those that are listed', async () 
   expect(await adminStatuses(node, 'corp.example.evil')).toEqual([403, 403, 403, 403])
 })
 
-test('the admin port answers every name where the list says so, or where it has keys', async () => {
+test('the admin port skips the Host check with admin.hosts=*, with auth, and for open metrics', async () => {
   const open = await startServer(['--admin.hosts=*'])
   expect(await adminStatuses(open, 'evil.example')).toEqual([200, 200, 200, 404])
   const keys = await startServer([`--admin.auth.hmac-secret-key=${'k'.repeat(32)}`])
@@ -222,7 +222,7 @@ test('the admin port answers every name where the list says so, or where it has 
   expect(await adminStatuses(metrics, 'evil.example')).toEqual([403, 403, 200, 403])
 })
 
-test('a node forwards to an admin port by whatever name that port is advertised', async () => {
+test("a request forwarded to another node's admin port passes that port's Host check", async () => {
   const [n1, n2] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const page = await adminPage(n1, `/status/cluster/nodes/local?forward=${n2.id}`)
   expect([page.status, JSON.parse(page.text)]).toEqual([200, expect.objectContaining({ id: 'n2' })])

@@ -38,7 +38,7 @@ async function portOf(forward: RunningProgram, endpointId: string) {
   return { host: '127.0.0.1', port: Number(port) }
 }
 
-test('an agent and a forward read their endpoints from files, and go by a proxy', async () => {
+test('piko agent and piko forward load their endpoints from config files, and connect through an HTTP proxy', async () => {
   const [first, second, node, proxy] = await Promise.all([
     startService(),
     startService(),
@@ -90,7 +90,7 @@ test('an agent and a forward read their endpoints from files, and go by a proxy'
   for (const { stderr, stdout } of ends) expect(stderr + stdout).not.toMatch(/s(@|%40)cr/)
 })
 
-test('a forward outlives its nodes: clients are reset meanwhile, and served after', async () => {
+test('piko forward survives a node outage: it resets clients during the outage and serves them afterwards', async () => {
   const service = await startService()
   const first = await startServer()
   const { proxy } = first.addresses
@@ -116,7 +116,7 @@ test('a forward outlives its nodes: clients are reset meanwhile, and served afte
   expect(await (await service.connection()).until('last')).toBe('at last')
 })
 
-test('a port that is taken is named, with exit code 1', async () => {
+test('piko forward reports a port that is already in use, with exit code 1', async () => {
   const taken = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void taken.close())
   await once(taken, 'listening')

@@ -65,14 +65,14 @@ const CLIENTS = {
   },
 }
 
-test.each(Object.keys(CLIENTS))('%s delivers all to a service that ended first', async (name) => {
+test.each(Object.keys(CLIENTS))('%s delivers the whole upload to a service that half-closed first', async (name) => {
   const scene = await start()
   const received = scene.accepted.then(async (socket) => (await buffer(socket)).length)
   const [count] = await Promise.all([received, CLIENTS[name](scene)])
   expect(count).toBe(PIECES * PIECE.length)
 })
 
-test('forward stdio ends a pipe of the shell when the service ends, and goes on', async () => {
+test('forward stdio closes its stdout pipe when the service half-closes, and keeps forwarding stdin', async () => {
   const { url, accepted } = await start()
   const command = [process.execPath, BUNDLE, 'forward', 'stdio', ENDPOINT, '--connect.url', url]
   const shell = spawn('sh', ['-c', '"$@" | (cat; echo " and out")', 'sh', ...command])
@@ -84,7 +84,7 @@ test('forward stdio ends a pipe of the shell when the service ends, and goes on'
   expect(await text(await accepted)).toBe('more')
 })
 
-test('forward stdio fails when a service that ended first takes no more', async () => {
+test('forward stdio exits with code 1 when a half-closed service resets the connection', async () => {
   const { url, accepted } = await start()
   const { child, exited } = stdio(url)
   await text(child.stdout)
@@ -93,12 +93,12 @@ test('forward stdio fails when a service that ended first takes no more', async 
   expect(await exited).toEqual([1, null])
 })
 
-test('without allowHalfOpen, an upload that the end of the service cuts is an error', async () => {
+test("without allowHalfOpen, an upload that is cut short by the service's FIN fails with an error", async () => {
   const connection = await dial(ENDPOINT, { url: (await start()).url })
   await expect(pipeline(upload(), connection.resume())).rejects.toThrow(Error)
 })
 
-test('an ended connection waits long for its peer to read the rest', async () => {
+test('an ended WebSocket stream waits for the delivery timeout before dropping a peer that does not read', async () => {
   const server = createServer({ pauseOnConnect: true })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const socket = connect(server.address().port, '127.0.0.1')

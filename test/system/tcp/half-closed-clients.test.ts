@@ -55,7 +55,7 @@ const DAMAGED_ENDS = [
 ]
 
 for (const [way, start] of WAYS) {
-  test(`${way}: a body without its end is a 400, first or behind a request`, async () => {
+  test(`${way}: a truncated chunked body gets a 400, as the first request or pipelined after another`, async () => {
     const { client: first, service, proxy } = await startWay(start)
     void answerPaths(service, async () => {})
     const put = `PUT /cut HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n`
@@ -72,7 +72,7 @@ for (const [way, start] of WAYS) {
     first.finish()
   })
 
-  test(`${way}: a response comes after the client has ended its side`, async () => {
+  test(`${way}: a client that half-closes after its request still gets the response`, async () => {
     const { client, service, proxy } = await startWay(start)
     client.send(get('/'))
     client.finish()
@@ -86,7 +86,7 @@ for (const [way, start] of WAYS) {
     expect(await client.ending()).toBe('end')
   })
 
-  test(`${way}: each of several pipelined requests gets its response`, async () => {
+  test(`${way}: a client that half-closes after pipelining requests gets every response`, async () => {
     const { client, service, proxy } = await startWay(start)
     void answerPaths(service, async () => noticed(proxy))
     client.send(['/1', '/2', '/3'].map(get).join(''))
@@ -99,7 +99,7 @@ for (const [way, start] of WAYS) {
     expect(await client.ending()).toBe('end')
   })
 
-  test(`${way}: a response goes on when the client ends its side behind its upload`, async () => {
+  test(`${way}: a response in progress continues when the client half-closes after its upload`, async () => {
     const { client, service, proxy } = await startWay(start)
     client.send(`POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n2\r\nup\r\n`)
     const peer = await service.connection()
@@ -115,7 +115,7 @@ for (const [way, start] of WAYS) {
     expect((await client.rest()).length).toBe(size)
   })
 
-  test(`${way}: a reset behind the end of the client's side is missed by the service`, async () => {
+  test(`${way}: a client reset after a half-close closes the service's connection`, async () => {
     const { client, service, proxy } = await startWay(start)
     client.send(get('/'))
     client.finish()
@@ -126,7 +126,7 @@ for (const [way, start] of WAYS) {
     expect(await peer.rest()).toBe('')
   })
 
-  test(`${way}: a client that has closed altogether is missed before a response`, async () => {
+  test(`${way}: a client that fully closes before the response closes the service's connection`, async () => {
     const { client, service } = await startWay(start)
     client.send(get('/'))
     const peer = await service.connection()
@@ -137,7 +137,7 @@ for (const [way, start] of WAYS) {
   })
 }
 
-test('a half-closed client counts as gone after the half-close timeout', async () => {
+test('a half-closed client is treated as disconnected after the half-close timeout', async () => {
   const serverFlags = ['--proxy.http.half-close-timeout', '100ms']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const { peer } = await halfClosed(piko, service)
@@ -148,7 +148,7 @@ test('a half-closed client counts as gone after the half-close timeout', async (
   expect(request).toMatchObject({ reason: 'client closed' })
 })
 
-test('a client that has closed altogether is a 499 without that timeout', async () => {
+test('a fully closed client is logged as 499, even with the half-close timeout disabled', async () => {
   const serverFlags = ['--proxy.http.half-close-timeout', '0']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const client = await piko.dial()
@@ -159,7 +159,7 @@ test('a client that has closed altogether is a 499 without that timeout', async 
   expect(request).toMatchObject({ status: 499, reason: 'client closed' })
 })
 
-test('the bytes that probe a half-closed client are the first ones of its responses', async () => {
+test('the bytes sent to probe a half-closed client are the first bytes of its response', async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await halfClosed(piko, service)
   expect((await client.bytes(2)).toString()).toBe('HT')
@@ -180,7 +180,7 @@ async function halfClosed(piko: Piko, service: RawService, request = get('/')) {
   return { client, peer }
 }
 
-test('it is logged as what the client got, and as 499 when it was reset', async () => {
+test("a half-closed client's request is logged with its response status, or as 499 after a reset", async () => {
   const { piko, service } = await pikoWithRawService()
   const first = await halfClosed(piko, service)
   first.client.reset()
@@ -200,14 +200,14 @@ test.each([
   ['Connection: close', `GET / HTTP/1.1\r\n${TO}Connection: close\r\n\r\n`],
   ['HEAD', `HEAD / HTTP/1.1\r\n${TO}\r\n`],
   ['a body', `POST / HTTP/1.1\r\n${TO}Content-Length: 2\r\n\r\nup`],
-])('a request with %s gets its response', async (name, request) => {
+])('a half-closed client gets the response to a request with %s', async (name, request) => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await halfClosed(piko, service, request)
   peer.send(name === 'HEAD' ? ok('late').slice(0, -4) : ok('late'))
   expect((await client.rest()).split('\r\n\r\n')[1]).toBe(name === 'HEAD' ? '' : 'late')
 })
 
-test('a refusal behind a request comes, too', async () => {
+test("a half-closed client's invalid pipelined request gets its 400 after the previous response", async () => {
   const { piko, service } = await pikoWithRawService()
   const { client, peer } = await halfClosed(piko, service, `${get('/')}no HTTP\r\n\r\n`)
   peer.send(ok('late'))
@@ -216,7 +216,7 @@ test('a refusal behind a request comes, too', async () => {
   expect(await client.ending()).toBe('end')
 })
 
-test('nothing follows a response that closes, not even a refusal', async () => {
+test('nothing is sent after a response that closes the connection, not even a 400', async () => {
   const { piko, service } = await pikoWithRawService()
   const nowhere = 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'
   const { client, peer } = await halfClosed(piko, service, `${get('/')}${nowhere}no HTTP\r\n\r\n`)
@@ -226,14 +226,14 @@ test('nothing follows a response that closes, not even a refusal', async () => {
   expect(await client.rest()).toBe('')
 })
 
-test('a 504 comes, too', async () => {
+test('a half-closed client gets the 504 when its request times out', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: ['--proxy.timeout', '50ms'] })
   const { client } = await halfClosed(piko, service)
   expect((await client.message()).status).toBe(504)
   expect(await client.ending()).toBe('end')
 })
 
-test('a connection without a request closes at the end of its client’s side', async () => {
+test('an idle connection is closed when the client half-closes', async () => {
   const { piko, service } = await pikoWithRawService()
   void answerPaths(service, async () => {})
   const client = await piko.dial()
@@ -243,7 +243,7 @@ test('a connection without a request closes at the end of its client’s side', 
   expect(await client.rest()).toBe('')
 })
 
-test('a client that ends in the middle of a head gets nothing', async () => {
+test('a client that half-closes in the middle of its request line gets no response', async () => {
   const { piko } = await pikoWithRawService()
   const client = await piko.dial()
   client.send('GET / HT')
@@ -251,7 +251,7 @@ test('a client that ends in the middle of a head gets nothing', async () => {
   expect(await client.rest()).toBe('')
 })
 
-test('a node that stops answers half-closed clients first', async () => {
+test('a stopping node still sends the response to a half-closed client', async () => {
   const serverFlags = ['--grace-period', '30s']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const { client, peer } = await halfClosed(piko, service)
@@ -262,7 +262,7 @@ test('a node that stops answers half-closed clients first', async () => {
   await stopped
 })
 
-test('a half-closed client that takes nothing of its response is cut', async () => {
+test('the write timeout disconnects a half-closed client that does not read its response', async () => {
   const { piko, service } = await pikoWithRawService({
     serverFlags: ['--proxy.http.write-timeout', '100ms'],
   })
@@ -276,7 +276,7 @@ test('a half-closed client that takes nothing of its response is cut', async () 
   expect((await client.rest()).length).toBeLessThan(size)
 })
 
-test('over TLS, an end of the client’s side is a half-close as well', async () => {
+test('a client can also half-close a TLS connection and still get its response', async () => {
   const { authority, server } = new TlsSetup('TLS')
   const serverFlags = [`--proxy.tls.cert=${server.cert}`, `--proxy.tls.key=${server.key}`]
   const { piko, service } = await pikoWithRawService({ serverFlags })
@@ -308,7 +308,7 @@ test('over TLS, an end of the client’s side is a half-close as well', async ()
   expect(await peer.rest()).toBe('')
 })
 
-test('the admin port answers half-closed clients, too', async () => {
+test('the admin port responds to half-closed clients', async () => {
   const node = await startServer()
   const client = await dialPort(node.addresses.admin)
   client.send('GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n')

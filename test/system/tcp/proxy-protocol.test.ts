@@ -49,7 +49,7 @@ async function ask({ proxy }: RunningServer['addresses'], first: Uint8Array): Pr
 }
 
 test.for(['send-proxy', 'send-proxy-v2', 'send-proxy-v2-ssl'])(
-  'services see the client of haproxy (%s), with TLS, too',
+  "services see the client IP from HAProxy's %s, with and without TLS",
   async (option, { skip }) => {
     const obstacle = whyNot('haproxy')
     if (obstacle !== undefined) skip(obstacle)
@@ -67,7 +67,7 @@ test.for(['send-proxy', 'send-proxy-v2', 'send-proxy-v2-ssl'])(
   },
 )
 
-test('the header may come in any pieces, and from the balancer itself', async () => {
+test("a PROXY header can arrive byte by byte, and PROXY UNKNOWN falls back to the balancer's address", async () => {
   const { addresses } = await startNode()
   const client = await dialPort(addresses.proxy)
   for (const byte of headerOf('192.0.2.1')) client.send(Uint8Array.of(byte))
@@ -76,7 +76,7 @@ test('the header may come in any pieces, and from the balancer itself', async ()
   expect(await ask(addresses, Buffer.from('PROXY UNKNOWN\r\n'))).toBe('127.0.0.1')
 })
 
-test('a trusted balancer has to send a header', async () => {
+test('a connection from a trusted load balancer is closed if it has no PROXY header', async () => {
   const node = await startNode()
   const client = await dialPort(node.addresses.proxy)
   client.send(REQUEST)
@@ -88,7 +88,7 @@ test('a trusted balancer has to send a header', async () => {
   expect(await metricOf(node, 'piko_proxy_protocol_errors_total')).toBe(1)
 })
 
-test('a PROXY header of an untrusted client is a malformed request', async () => {
+test('a PROXY header from an untrusted client gets a 400', async () => {
   const node = await startNode([
     '--proxy.proxy-protocol=true',
     '--proxy.trusted-proxies',
@@ -102,21 +102,21 @@ test('a PROXY header of an untrusted client is a malformed request', async () =>
 const UNTRUSTED = ['--proxy.proxy-protocol=true', '--proxy.trusted-proxies', '127.0.0.9']
 
 test.each([
-  ['a header of version 2', ON, headerOf('192.0.2.1'), 200],
-  ['a header without a client', ON, UNKNOWN_CLIENT, 200],
-  ['a header of version 1', ON, Buffer.from('PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n'), 200],
-  ['no header', ON, Buffer.alloc(0), 200],
-  ['a broken header', ON, Buffer.from('PROXY TCP4 a b c d\r\n'), 400],
-  ['a header of an untrusted client', UNTRUSTED, headerOf('192.0.2.1'), 400],
-  ['a header while the protocol is off', ON.slice(1), headerOf('192.0.2.1'), 400],
-])('the admin port responds to a health check with %s', async (_name, flags, first, status) => {
+  ['a v2 PROXY header', ON, headerOf('192.0.2.1'), 200],
+  ['a PROXY header without a client', ON, UNKNOWN_CLIENT, 200],
+  ['a v1 PROXY header', ON, Buffer.from('PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n'), 200],
+  ['no PROXY header', ON, Buffer.alloc(0), 200],
+  ['a malformed PROXY header', ON, Buffer.from('PROXY TCP4 a b c d\r\n'), 400],
+  ['an untrusted PROXY header', UNTRUSTED, headerOf('192.0.2.1'), 400],
+  ['a PROXY header while it is disabled', ON.slice(1), headerOf('192.0.2.1'), 400],
+])('the admin port handles a health check preceded by %s', async (_name, flags, first, status) => {
   const { addresses } = await startServer(flags)
   const client = await dialPort(addresses.admin)
   client.send(Buffer.concat([first, Buffer.from('GET /ready HTTP/1.0\r\n\r\n')]))
   expect(await client.rest()).toContain(`HTTP/1.1 ${status} `)
 })
 
-test('the admin port takes a header before TLS', async () => {
+test('the admin port accepts an optional PROXY header before the TLS handshake', async () => {
   const { cert, key } = authority.issue({ names: [`DNS:${HOST}`] })
   const { addresses } = await startServer([...ON, '--admin.tls.cert', cert, '--admin.tls.key', key])
   for (const first of [headerOf('192.0.2.1'), Buffer.alloc(0)]) {
@@ -128,7 +128,7 @@ test('the admin port takes a header before TLS', async () => {
   }
 })
 
-test('limits per address count the clients, not the balancer', async () => {
+test('per-IP limits apply to the client in the PROXY header, not to the load balancer', async () => {
   const node = await startNode([...ON, '--proxy.limits.max-connections-per-address=1'])
   const first = await dialPort(node.addresses.proxy)
   first.send(headerOf('192.0.2.1'))
@@ -166,7 +166,7 @@ function pemFile(): string {
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   test.for(['haproxy', 'nginx'] as const)(
-    '%s behind an agent learns the client',
+    "%s behind an agent gets the client's address through the PROXY protocol",
     async (program, { skip }) => {
       const obstacle = whyNot(program)
       if (obstacle !== undefined) skip(obstacle)
@@ -187,7 +187,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     },
   )
 
-  test('a service that speaks first gets the header at once; requests name no client', async () => {
+  test('a TCP service gets the PROXY header before any client data, and HTTP requests get one without a client address', async () => {
     const { service, edge } = await tcpPiko(placement, PROXIED)
     const { address } = await startForward(edge.addresses.proxy)
     await dialPort(address)

@@ -29,7 +29,7 @@ function cutsOf(log: LogWatch): unknown[] {
 }
 
 test.each(PLACEMENTS)(
-  'the node of a client that is gone stops without waiting for a silent service, on %s',
+  'a stopping node does not wait for an idle TCP connection whose client has closed (%s)',
   async (placement) => {
     const { edge, service } = await tcpPiko(placement, [], PATIENT)
     await comeAndGo(edge.addresses, service)
@@ -38,14 +38,14 @@ test.each(PLACEMENTS)(
   },
 )
 
-test('so does an agent', async () => {
+test('a stopping agent does not wait for an idle TCP connection whose client has closed', async () => {
   const { edge, agent, service } = await tcpPiko('one node', ['--grace-period', '1m'])
   await comeAndGo(edge.addresses, service)
   await agent.stop()
   expect(cutsOf(agent.log)).toEqual([])
 })
 
-test('so does a node to which the connection was relayed', async () => {
+test('a stopping node does not wait for an idle relayed TCP connection whose client has closed', async () => {
   const service = await RawService.start()
   onTestFinished(async () => service.close())
   const [owner, edge] = (await startCluster(2, { flags: PATIENT })) as [
@@ -66,9 +66,9 @@ test('so does a node to which the connection was relayed', async () => {
 const ASK = `GET / HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const UPGRADE = 'Connection: Upgrade\r\nUpgrade: chat\r\n\r\n'
 
-describe.each(PLACEMENTS)('a client of an upgraded connection has gone, on %s', (placement) => {
+describe.each(PLACEMENTS)('an upgraded connection whose client has closed, on %s', (placement) => {
   test.each(['edge', 'owner', 'agent'] as const)(
-    'the %s stops without waiting for a silent service',
+    'the %s shuts down without waiting for the idle service to close',
     async (name) => {
       const service = await RawService.start()
       onTestFinished(async () => service.close())

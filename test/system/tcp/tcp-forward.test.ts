@@ -40,7 +40,7 @@ async function pouringService(byteCount: number) {
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
-  test('8 MiB go both ways at once, and not a bit is lost', LONG, async () => {
+  test('8 MiB are transferred intact in both directions at once', LONG, async () => {
     const byteCount = 8 * 1024 * 1024
     const { port, sums } = await pouringService(byteCount)
     const { edge } = await startTcpEdge(placement, { port })
@@ -50,7 +50,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await sums[0]).toEqual([drunk, poured])
   })
 
-  test('either side may end its direction and go on reading', async () => {
+  test('either side can half-close and keep reading', async () => {
     const { open } = await forwarded(placement)
     const first = await open()
     first.client.send('last of the client')
@@ -68,7 +68,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await second.peer.rest()).toBe('still talking')
   })
 
-  test('a reset on one side is a reset on the other', async () => {
+  test('a reset on either side propagates to the other', async () => {
     const { open } = await forwarded(placement)
     const first = await open()
     first.client.reset()
@@ -78,7 +78,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await second.client.ending()).toBe('reset')
   })
 
-  test('hundreds of connections at once, each with its own answer', LONG, async () => {
+  test('hundreds of concurrent connections each get their own echo', LONG, async () => {
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       socket.on('error', () => {})
       socket.pipe(socket)
@@ -102,7 +102,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(rests.join('')).toBe('')
   })
 
-  test('a connection outlives every timeout', async () => {
+  test("an idle connection outlasts the agent's timeout and the connect timeout", async () => {
     const piko = await tcpPiko(placement, ['--timeout', '2s'])
     const { address } = await startForward(piko.edge.addresses.proxy, {
       flags: ['--connect.timeout', '2s'],
@@ -132,7 +132,7 @@ async function silentPort() {
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
 }
 
-test('a connection that Piko refuses is reset, and the log says why', async () => {
+test('piko forward resets a client whose dial fails, and logs the reason', async () => {
   const edge = await startServer()
   const { address, log } = await startForward(edge.addresses.proxy)
   expect(await endAt(address)).toBe('reset')
@@ -143,7 +143,7 @@ test('a connection that Piko refuses is reset, and the log says why', async () =
   await log.entry('failed to dial endpoint', (fields) => fields['code'] === 'unreachable')
 })
 
-test('a forward without a good token resets its clients and says why', async () => {
+test('without a valid token, piko forward resets its clients and logs the reason', async () => {
   const key = makeSigningKey('HS256')
   const edge = await startServer(['--proxy.auth.hmac-secret-key', key.verifier])
   const outcomes = [
@@ -161,7 +161,7 @@ test('a forward without a good token resets its clients and says why', async () 
   }
 })
 
-test('a port that is taken is said to be', async () => {
+test('starting a forward on a port that is already in use fails with a clear error', async () => {
   const edge = await startServer()
   const { address } = await startForward(edge.addresses.proxy)
   const config = loadConfig(forwardTcpConfig, {})
@@ -171,7 +171,7 @@ test('a port that is taken is said to be', async () => {
   )
 })
 
-test('a forward that stops resets its connections on both sides', async () => {
+test('stopping a forward resets its connections on both sides', async () => {
   const { edge, service } = await tcpPiko('one node')
   const { address, forward } = await startForward(edge.addresses.proxy)
   const client = await dialPort(address)

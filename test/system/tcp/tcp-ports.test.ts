@@ -93,7 +93,7 @@ async function isRefused(client) {
 }
 
 const WAYS = {
-  'own node': async (proxy) => {
+  'local node': async (proxy) => {
     const piko = await start(proxy)
     return { piko, service: await serve(piko) }
   },
@@ -116,8 +116,8 @@ const WAYS = {
   },
 }
 
-describe.each(Object.keys(WAYS))('%s', (way) => {
-  test('a port carries greetings and half-closes, for its networks, until its end', async () => {
+describe.each(Object.keys(WAYS))('TCP ports (%s)', (way) => {
+  test('a TCP port carries server-first data and half-closes for allowlisted IPs, until it is closed or expires', async () => {
     const { piko, service } = await WAYS[way](CLOSED)
     const port = await piko.open()
     const { client, served } = await greeted(service, piko.dial(port))
@@ -154,7 +154,7 @@ describe.each(Object.keys(WAYS))('%s', (way) => {
     })
   })
 
-  test('the PROXY header of a trusted proxy names the client', async () => {
+  test("a TCP port takes the client IP from a trusted proxy's PROXY header", async () => {
     const trust = { trusted_proxies: ['127.0.0.9'], proxy_protocol: true }
     const limits = { exempt: [], max_connections_per_address: 1 }
     const { piko, service } = await WAYS[way]({ ...trust, limits })
@@ -176,7 +176,7 @@ describe.each(Object.keys(WAYS))('%s', (way) => {
   })
 })
 
-test('without the PROXY protocol a trusted proxy meets no networks', async () => {
+test('without the PROXY protocol, a connection from a trusted proxy matches no IP allowlist', async () => {
   const access = [{ endpoint: ENDPOINT, allow: ['public'], networks: ['127.0.0.0/8'] }]
   const piko = await start({ trusted_proxies: ['127.0.0.1'] })
   const service = await serve(piko)
@@ -191,10 +191,10 @@ test('without the PROXY protocol a trusted proxy meets no networks', async () =>
 const rule = (settings) => ({ ...CLOSED, access: [{ endpoint: ENDPOINT, ...settings }] })
 
 test.each([
-  ['a rule that admits nobody', rule({ allow: [] }), /admits nobody/],
+  ['a rule that allows nobody', rule({ allow: [] }), /admits nobody/],
   ['a rule for a path', rule({ path: '/a', allow: ['public'] }), /HTTP requests only/],
   ['a rule with claims', rule({ allow: ['token'], claims: { groups: ['ops'] } }), /claims/],
-])('%s gives no port, and closes one that is open', async (_, proxy, cause) => {
+])('%s prevents opening a TCP port, and resets the connections of an existing one', async (_, proxy, cause) => {
   const piko = await start(CLOSED)
   const service = await serve(piko)
   const port = await piko.open()
@@ -207,7 +207,7 @@ test.each([
   expect(service.accepted).toBe(1)
 })
 
-test('a port stands in for the token of a rule, but not before a web server', async () => {
+test("a TCP port's allowlist replaces a rule's token requirement, except for an HTTP listener", async () => {
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
   expect(await tcp.refusal({})).toMatch(/^409 .* needs networks or public/)
   await greeted(await serve(tcp), tcp.dial(await tcp.open()))
@@ -221,7 +221,7 @@ test('a port stands in for the token of a rule, but not before a web server', as
   expect(service.accepted).toBe(0)
 })
 
-test('a node that leaves still takes connections, and lets open ones finish', async () => {
+test('a draining node still accepts TCP port connections, and lets open ones finish', async () => {
   const piko = await start({}, ['--grace-period', '1m'])
   const [service, port] = [await serve(piko), await piko.open()]
   piko.node.server.parts.traffic.leave()
@@ -237,14 +237,14 @@ test('a node that leaves still takes connections, and lets open ones finish', as
   expect(await isRefused(piko.dial(port))).toBe(true)
 })
 
-test('what the end of the grace period cuts does not look complete', async () => {
+test('a TCP port connection that outlasts the grace period is reset, not closed cleanly', async () => {
   const piko = await start({}, ['--grace-period', '100ms'])
   const { client } = await greeted(await serve(piko), piko.dial(await piko.open()))
   await piko.node.stop()
   expect(await client.ending()).toBe('reset')
 })
 
-test('a connection that a lost agent has not taken goes to its replica', async () => {
+test('a connection that a dead agent never accepted is retried on its replica', async () => {
   const piko = await start()
   const url = `http://127.0.0.1:${piko.node.addresses.upstream.port}`
   const lost = new RunningProgram([BUNDLE, 'agent', 'tcp', ENDPOINT, '1', `--connect.url=${url}`])
@@ -258,7 +258,7 @@ test('a connection that a lost agent has not taken goes to its replica', async (
   expect(await (await service.connection()).until('words')).toBe('first words')
 })
 
-test('a block ends the connections of a port', async () => {
+test('blocking an endpoint resets the connections on its TCP port', async () => {
   const piko = await start()
   const port = await piko.open({})
   const { client } = await greeted(await serve(piko), piko.dial(port))
@@ -266,7 +266,7 @@ test('a block ends the connections of a port', async () => {
   expect(await client.ending()).toBe('reset')
 })
 
-test('a network gets no port, also if its agent comes later; its service does', async () => {
+test('a TCP port cannot lead to a network, even if its agent connects later, but can lead to a network service', async () => {
   const piko = await start()
   const port = await piko.open()
   const service = await RawService.start()
@@ -280,7 +280,7 @@ test('a network gets no port, also if its agent comes later; its service does', 
   await greeted(service, piko.dial(opened.port))
 })
 
-test('a port has the quota of its tenant, and ends with it', async () => {
+test("a TCP port counts against its tenant's quota, and is closed when the tenant is deleted", async () => {
   const piko = await start({ tcp_port_range: '20000-20000' })
   const settings = { auth: { hmac_secret_key: KEY }, limits: { requests_in_flight: 1 } }
   const tenant = { params: { id: 'acme' }, body: settings }
@@ -298,7 +298,7 @@ test('a port has the quota of its tenant, and ends with it', async () => {
   expect(await piko.refusal()).toMatch(/rests/)
 })
 
-test('fixed ports follow a reload; one that is taken is a problem until it is free', async () => {
+test('fixed TCP ports follow config reloads, and a port that is in use is a problem until it is free', async () => {
   const own = ownHost()
   const squatter = createServer().listen(19_000, own.host)
   await once(squatter, 'listening')
@@ -324,7 +324,7 @@ test('fixed ports follow a reload; one that is taken is a problem until it is fr
   expect(await kept.served.until('\n')).toBe('on\n')
 })
 
-test('a port does not get around client certificates unasked', async () => {
+test("a TCP port does not implicitly bypass the proxy port's client certificate requirement", async () => {
   const authority = new TestAuthority()
   const tls = { ...authority.issue({ names: ['DNS:piko.test'] }), client_cas: authority.cert }
   const piko = await start({ tls, tcp_ports: [{ bind_addr: ':0', endpoint: ENDPOINT }] })
@@ -334,7 +334,7 @@ test('a port does not get around client certificates unasked', async () => {
   ])
 })
 
-test('operators at two nodes get different numbers, on which both nodes listen', async () => {
+test('TCP ports opened concurrently on two nodes get distinct numbers, and both nodes listen on them', async () => {
   const pair = await startPair({ tcp_port_range: '20000-20007' })
   const service = await serve(pair[0])
   await knowsEndpoint(pair[1].node, 'n1')
@@ -343,7 +343,7 @@ test('operators at two nodes get different numbers, on which both nodes listen',
   for (const piko of pair) await greeted(service, piko.dial(numbers[0]))
 })
 
-test('ports and the rest of their numbers outlive a restart; ports are in a backup', async () => {
+test('TCP ports and the reuse cooldown of closed ones survive a restart, and backups include ports', async () => {
   const [own, state] = [ownHost(), ['--state-dir', stateFolder()]]
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }
   const before = await start(proxy, state, own)
@@ -373,7 +373,7 @@ test.each([
   [{ networks: [] }, /^400 .*networks/],
   [{ networks: Array.from({ length: 101 }, (_, i) => `10.0.0.${i}`) }, /^400 .* at most 100/],
   [{ ...NEAR, public: true }, /^400 public admits everybody/],
-])('a mistake in the request is refused: %#', async (body, error) => {
+])('an invalid request to open a TCP port gets a 400 (%#)', async (body, error) => {
   expect(await (await start()).refusal(body)).toMatch(error)
 })
 
@@ -383,6 +383,6 @@ test.each([
   [{ tcp_ports: [{ bind_addr: ':20001', endpoint: 'a' }] }, /includes the port 20001/],
   [{ tcp_ports: [{ bind_addr: ':0', endpoint: 'a', tenant: 'b' }] }, /not in upstream.tenants/],
   [{ tcp_ports: ['a', 'b'].map((endpoint) => ({ bind_addr: ':1', endpoint })) }, /cannot both/],
-])('a mistake in the file is refused: %j', async (proxy, error) => {
+])('an invalid TCP port configuration is rejected: %j', async (proxy, error) => {
   await expect(start(proxy)).rejects.toThrow(error)
 })

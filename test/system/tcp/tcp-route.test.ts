@@ -17,7 +17,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   beforeAll(async () => startShared(async () => void (shared = await tcpPiko(placement))))
   afterEach(async () => shared.service.clear())
 
-  test('binary messages are the bytes, whether client or service sends first', async () => {
+  test('binary WebSocket messages carry the TCP bytes, even when the service sends first', async () => {
     const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -27,7 +27,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await peer.until('ping')).toBe('ping')
   })
 
-  test('without half-close the end of one direction is the end of both', async () => {
+  test('without half-close support, closing either direction closes both', async () => {
     const { edge, service } = shared
     const first = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -43,7 +43,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await other.ending()).toBe('end')
   })
 
-  test('a client that drops its connection without a Close has ended it', async () => {
+  test('a client that disconnects without a Close frame results in a FIN to the service', async () => {
     const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -53,7 +53,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await peer.ending()).toBe('end')
   })
 
-  test('a client without half-close that disappears leaves nothing behind', async () => {
+  test('no stream or socket leaks when a client without half-close support disconnects', async () => {
     const { edge, owner, service } = await tcpPiko(placement)
     const leave = [
       (client: TcpRouteClient) => client.socket.terminate(),
@@ -72,7 +72,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     }
   })
 
-  test('with half-close an empty message is the end of its direction', async () => {
+  test('with half-close support, an empty message closes one direction', async () => {
     const { edge, service } = shared
     const client = await new TcpRouteClient(edge, HALF_CLOSE).opened()
     const peer = await service.connection()
@@ -86,7 +86,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(client.heard).toBe('still talking|')
   })
 
-  test('a reset is a Close with a code of its own, and what is no end is a reset', async () => {
+  test('a service reset becomes close code 4001, and a close without a prior half-close resets the service', async () => {
     const { edge, service } = shared
     const first = await new TcpRouteClient(edge, HALF_CLOSE).opened()
     const peer = await service.connection()
@@ -105,7 +105,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     }
   })
 
-  test('a text message ends the connection', async () => {
+  test('a text message closes the WebSocket with code 1003 and resets the service', async () => {
     const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -114,7 +114,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await peer.ending()).toBe('reset')
   })
 
-  test('a service that does not accept is a 502, and the agent says why', async () => {
+  test('a service that refuses the connection results in a 502, and the agent logs the reason', async () => {
     const { edge, service, agent } = await tcpPiko(placement)
     await service.close()
     expect(await new TcpRouteClient(edge).refused()).toEqual({
@@ -126,7 +126,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     })
   })
 
-  test('a client that reads nothing holds the service up', async () => {
+  test('a client that does not read applies backpressure to the service', async () => {
     const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -146,7 +146,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(client.heard.length).toBe(total)
   })
 
-  test('a connection is counted while it is open, and logged when it ends', async () => {
+  test('a TCP connection shows in the metrics while open, and is logged when it closes', async () => {
     const { edge, service, agent } = await tcpPiko(placement)
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
@@ -173,13 +173,13 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 })
 
-test('an endpoint without an upstream is a 502 before the upgrade', async () => {
+test('an endpoint without an upstream gets a 502 instead of the upgrade', async () => {
   const edge = await startServer()
   const refused = await new TcpRouteClient(edge).refused()
   expect(refused).toEqual({ status: 502, body: '{"error":"no available upstreams"}\n' })
 })
 
-test('requests that open no WebSocket are refused, and reach no upstream', async () => {
+test('a request to the TCP route that is not a valid WebSocket handshake is rejected and reaches no upstream', async () => {
   const { edge, service } = await tcpPiko('one node')
   const plain = await send(edge.addresses.proxy, { path: ROUTE })
   expect([plain.status, plain.headers.upgrade]).toEqual([426, 'websocket'])
@@ -191,14 +191,14 @@ test('requests that open no WebSocket are refused, and reach no upstream', async
   expect(service.accepted).toBe(0)
 })
 
-test('other paths below /_piko belong to the service', async () => {
+test('other paths under /_piko are routed to the service', async () => {
   const edge = await startServer()
   for (const path of ['/_piko/v1/tcp/', '/_piko/v1/tcp/a/b', '/_piko/v2/tcp/a']) {
     expect((await send(edge.addresses.proxy, { path })).status).toBe(502)
   }
 })
 
-test('a tunnel that was lost is passed over: the connection goes to another upstream', async () => {
+test('connections go to another upstream after one tunnel is lost', async () => {
   const { edge, service, agent } = await tcpPiko('one node')
   await startTcpAgent(edge.addresses.upstream, service)
   await edge.log.logged('upstream connected', 2)
@@ -211,7 +211,7 @@ test('a tunnel that was lost is passed over: the connection goes to another upst
 })
 
 test.each(PLACEMENTS)(
-  'an agent whose service is down is passed over before the client hears of it: %s',
+  "a connection is transparently retried on another agent when one agent's service is down (%s)",
   async (placement) => {
     const { edge, agent, service, owner } = await tcpPiko(placement)
     await startTcpAgent(owner.addresses.upstream, { port: 1 })
@@ -230,7 +230,7 @@ test.each(PLACEMENTS)(
   },
 )
 
-test('a service that speaks only when spoken to is reached', async () => {
+test('a service that waits for the client to send first is reachable', async () => {
   const { edge, service } = await tcpPiko('one node')
   const client = await new TcpRouteClient(edge).opened()
   const wire = await service.connection()
@@ -238,7 +238,7 @@ test('a service that speaks only when spoken to is reached', async () => {
   expect(await wire.until('hello')).toBe('hello')
 })
 
-test('a node that stops does not wait for clients that have disappeared', async () => {
+test('a stopping node does not wait for TCP clients that have disconnected', async () => {
   const { edge, service } = await tcpPiko('one node', [], ['--grace-period', '1m'])
   const client = await new TcpRouteClient(edge).opened()
   const peer = await service.connection()
@@ -249,7 +249,8 @@ test('a node that stops does not wait for clients that have disappeared', async 
 })
 
 test.each(PLACEMENTS)(
-  'nor for an upstream of the Go Piko that keeps the stream of such a client: %s',
+  "a stopping node does not wait for a Go Piko agent that keeps a disconnected client's " +
+    'stream open (%s)',
   async (placement) => {
     const flags = ['--grace-period', '5s', '--shutdown.delay', '0s']
     const { edge, owner, agent } = await tcpPiko(placement, [], flags)
@@ -266,7 +267,7 @@ test.each(PLACEMENTS)(
   },
 )
 
-test('a connection has its client in the access log, and counts for its endpoint', async () => {
+test("a TCP connection is logged with its client IP, and counted in its endpoint's metrics", async () => {
   const flags = ['--proxy.trusted-proxies', '127.0.0.1,::1']
   const { edge, service } = await tcpPiko('one node', [], flags)
   const client = await new TcpRouteClient(edge, { 'x-forwarded-for': '192.0.2.7' }).opened()
@@ -278,7 +279,7 @@ test('a connection has its client in the access log, and counts for its endpoint
   expect(await metricOf(edge, series)).toBe(1)
 })
 
-test('a connection that is refused has its client in the access log, too', async () => {
+test('a rejected TCP connection is logged with its client IP', async () => {
   const edge = await startServer()
   await new TcpRouteClient(edge, { origin: 'https://other.example' }).refused()
   const fields = await edge.log.entry('request', () => true)

@@ -24,7 +24,7 @@ async function asked(fields: Readonly<Record<string, string>> = {}) {
   return { response, ids, node: await lineOf(piko.node.log), agent: await lineOf(piko.agent.log) }
 }
 
-test('a line says where a request came from and went, and has no header fields', async () => {
+test('an access log line has the client, endpoint, upstream and request id, but no headers', async () => {
   const { ids, node, agent } = await asked()
   expect(node).toEqual({
     method: 'GET',
@@ -43,7 +43,7 @@ test('a line says where a request came from and went, and has no header fields',
   expect([ids, agent['request_id']]).toEqual([[node['request_id']], node['request_id']])
 })
 
-test('a well-formed id of the client is kept, and any other is replaced', async () => {
+test('a valid X-Request-Id from the client is kept, and an invalid one is replaced', async () => {
   const kept = await asked({ 'X-Request-Id': 'from-the-client' })
   expect(kept.ids).toEqual(['from-the-client'])
   expect(kept.node).toMatchObject({ request_id: 'from-the-client', request_id_from: 'client' })
@@ -52,7 +52,7 @@ test('a well-formed id of the client is kept, and any other is replaced', async 
   expect(replaced.node['request_id']).toMatch(/^[0-9a-f]{16}$/)
 })
 
-test('an error response of Piko has the id of the log', async () => {
+test("Piko's own error responses carry the same X-Request-Id as the access log", async () => {
   const { piko } = await pikoWithHttpService(() => {})
   const { host, port } = piko.proxy
   const response = await fetch(`http://${host}:${port}/`, {

@@ -7,7 +7,7 @@ import { ENDPOINT, pikoWithHttpService, startAgent, startServer } from '../../su
 
 const AGENT_METRICS = ['--server.enabled=true', '--server.bind-addr', '127.0.0.1:0']
 
-test('a node says whether it is ready, and what its requests ended with', async () => {
+test("a node's metrics report readiness, and requests by status and error reason", async () => {
   const { piko } = await pikoWithHttpService((_request, response) => void response.end('hi'))
   expect(await piko.metric('piko_node_ready')).toBe(1)
   expect(await piko.metric('piko_node_draining')).toBe(0)
@@ -22,7 +22,7 @@ test('a node says whether it is ready, and what its requests ended with', async 
   expect(text).toContain('\npiko_proxy_errors_total{reason="relay"} 0\n')
 })
 
-test('an agent measures its tunnels and its service', async () => {
+test("an agent's metrics report its tunnels, its RTT to the node and whether its service is up", async () => {
   const node = await startServer(['--cluster.node-id', 'n1'])
   const service = await HttpService.start((_request, response) => void response.end('hi'))
   const agent = await startAgent(node.addresses.upstream, service, { flags: AGENT_METRICS })

@@ -13,7 +13,7 @@ const recorded = (collector: { readonly url: string }) => [
   '--tracing.sample-rate=1',
 ]
 
-test('tracing: a request leaves a span of the node, and one for each attempt', async () => {
+test('tracing: a request produces a server span, with a child span for each attempt', async () => {
   const collector = await OtlpCollector.start()
   const { piko, service } = await pikoWithHttpService(
     (request, response) => void response.end(request.headers['traceparent']),
@@ -62,7 +62,7 @@ function pathsOf(spans: readonly CollectedSpan[]): string[] {
   return spans.map(path).toSorted()
 }
 
-test('tracing: two nodes and an agent without a collector make one trace', async () => {
+test('tracing: a relayed request is one trace across two nodes and an agent that has no collector', async () => {
   const collector = await OtlpCollector.start()
   const service = await HttpService.start((request, response) => {
     response.end(JSON.stringify(request.headers))
@@ -100,7 +100,7 @@ test('tracing: two nodes and an agent without a collector make one trace', async
   expect(collector.named('relay')[0]?.attributes['piko.node']).toBe(owner.id)
 })
 
-test('tracing: a service that does not respond in time shows in all spans', async () => {
+test('tracing: a service timeout is recorded as an error on every span', async () => {
   const collector = await OtlpCollector.start()
   const { piko } = await pikoWithHttpService(() => {}, {
     serverFlags: recorded(collector),
@@ -117,7 +117,7 @@ test('tracing: a service that does not respond in time shows in all spans', asyn
   }
 })
 
-test('tracing: an agent with a collector exports its spans itself', async () => {
+test('tracing: an agent with its own collector exports its spans directly', async () => {
   const ofNode = await OtlpCollector.start()
   const ofAgent = await OtlpCollector.start()
   const { piko } = await pikoWithHttpService((_request, response) => void response.end('ok'), {
@@ -139,7 +139,7 @@ test('tracing: an agent with a collector exports its spans itself', async () => 
   expect(ofAgent.named('agent')[0]?.parentId).toBe(ofNode.named('attempt 1')[0]?.spanId)
 })
 
-test('tracing: a collector that is down costs no request, and its spans are counted', async () => {
+test('tracing: an unreachable collector fails no request, and dropped spans are counted', async () => {
   const down = await HttpService.start(() => {})
   const url = `http://127.0.0.1:${down.port}`
   await down.close()
@@ -163,7 +163,7 @@ test('tracing: a collector that is down costs no request, and its spans are coun
 test.each([
   ['PATCH', 'PATCH', { 'http.request.method': 'PATCH' }],
   ['PURGE', 'HTTP', { 'http.request.method': '_OTHER', 'http.request.method_original': 'PURGE' }],
-])('tracing: %s has the span %s, and its flags reach the service', async (method, name, named) => {
+])('tracing: a %s request gets the span name %s, and its trace flags reach the service', async (method, name, named) => {
   const collector = await OtlpCollector.start()
   const { piko } = await pikoWithHttpService(
     (request, response) => void response.end(request.headers['traceparent']),
@@ -178,7 +178,7 @@ test.each([
   for (const { attributes } of collector.spans) expect(attributes).toMatchObject(named)
 })
 
-test('tracing: spans that the collector rejects are counted, with its reason', async () => {
+test('tracing: spans that the collector rejects are counted, and the reason is logged', async () => {
   const partialSuccess = Buffer.from('0a06080112026e6f', 'hex')
   const collector = await HttpService.start((_request, response) => response.end(partialSuccess))
   onTestFinished(async () => collector.close())

@@ -55,7 +55,7 @@ async function shake({ port }, options, header = '') {
 const serialAt = async (address, servername) =>
   (await shake(address, { servername })).getPeerX509Certificate().serialNumber
 
-test.each(['TLSv1.2', 'TLSv1.3'])('%s: an alert without a certificate', async (maxVersion) => {
+test.each(['TLSv1.2', 'TLSv1.3'])('%s: the handshake fails with an alert while no certificate has been issued', async (maxVersion) => {
   const { addresses, log } = await startNode()
   for (const servername of [NAME, '']) {
     await expect(shake(addresses.proxy, { servername, maxVersion })).rejects.toThrow(
@@ -67,7 +67,7 @@ test.each(['TLSv1.2', 'TLSv1.3'])('%s: an alert without a certificate', async (m
   expect(JSON.stringify(log.everything())).toContain('the client names no host')
 })
 
-test('a name goes before the wildcard until it expires, and a renewal serves at once', async () => {
+test('an exact-name certificate is preferred over the wildcard until it expires, and a renewal is served immediately', async () => {
   const { addresses, store } = await startNode()
   const { proxy } = addresses
   const wildcard = await store('*.example.com')
@@ -80,7 +80,7 @@ test('a name goes before the wildcard until it expires, and a renewal serves at 
   expect((await send(proxy, { tls: { ca: authority.pem, servername: NAME } })).status).toBe(502)
 })
 
-test('an agent at the shared port says what it waits for, and then connects', async () => {
+test('an agent on the shared port logs that the node has no certificate yet, and connects once it has one', async () => {
   const key = makeSigningKey('HS256')
   const { addresses, log, store } = await startNode([
     '--upstream.share-proxy-port',
@@ -101,7 +101,7 @@ test('an agent at the shared port says what it waits for, and then connects', as
   await log.logged('upstream connected')
 })
 
-test("without a key file, the cluster's secret alone opens no session", async () => {
+test("without a TLS key file, nodes with the same cluster secret cannot resume each other's TLS sessions", async () => {
   const secret = `--cluster.secret=${'s'.repeat(32)}`
   const [one, other] = [await startNode([secret]), await startNode([secret])]
   await Promise.all([one.store(NAME), other.store(NAME)])
@@ -112,7 +112,7 @@ test("without a key file, the cluster's secret alone opens no session", async ()
   expect([await resumes(one), await resumes(other)]).toEqual([true, false])
 })
 
-test('files go first, and a port without tls.acme has only them', async () => {
+test('certificate files take precedence over ACME certificates, which only ports with tls.acme use', async () => {
   const { cert, key } = authority.issue({ names: ['DNS:*.example.com'] })
   const files = (port) => [`--${port}.tls.cert=${cert}`, `--${port}.tls.key=${key}`]
   const { addresses, store } = await startNode([...files('proxy'), ...files('upstream')])
@@ -123,7 +123,7 @@ test('files go first, and a port without tls.acme has only them', async () => {
   expect(await serialAt(addresses.upstream, 'a.org')).toBe(ofFile)
 })
 
-test('an expired file yields to an automatic certificate, which is ordered for it', async () => {
+test('an expired certificate file triggers an ACME order, and the new certificate replaces it', async () => {
   const { cert, key } = authority.issue({ names: [`DNS:${NAME}`], expired: true })
   const files = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
   const { addresses, log, store } = await startNode([
@@ -140,7 +140,8 @@ test.each([
   ['passthrough', ['--proxy.tls.passthrough=on'], ''],
   ['the PROXY protocol', BALANCED, PROXY_HEADER],
   ['client certificates', [`--proxy.tls.client-cas=${authority.cert}`], ''],
-])('TLS-ALPN-01 works at a renewal, and carries no request: %s', async (_, flags, header) => {
+])('the TLS-ALPN-01 challenge is answered alongside an existing certificate, and serves no ' +
+  'request (%s)', async (_, flags, header) => {
   const { addresses, records, store } = await startNode(flags)
   const serial = await store(NAME)
   const key = challengeKey('tls-alpn-01', NAME)
@@ -163,7 +164,7 @@ test.each([
   await expect(shake(addresses.proxy, asAuthority, header)).rejects.toThrow('alert')
 })
 
-test('client_cas holds for automatic certificates', async () => {
+test('client_cas is enforced with ACME certificates', async () => {
   const { addresses, store } = await startNode([`--proxy.tls.client-cas=${authority.cert}`])
   await store(NAME)
   const tls = { ca: authority.pem, servername: NAME }
@@ -174,7 +175,7 @@ test('client_cas holds for automatic certificates', async () => {
   }
 })
 
-test('the redirect port responds to HTTP-01 for its name, and redirects the rest', async () => {
+test('the redirect port answers HTTP-01 challenges for the matching host, and redirects everything else to HTTPS', async () => {
   const url = '--proxy.public-url=https://*.example.com:8443'
   const { addresses, records } = await startNode([REDIRECT, url])
   await records.put(CHALLENGE, challengeKey('http-01', 't'), {
@@ -196,7 +197,7 @@ test('the redirect port responds to HTTP-01 for its name, and redirects the rest
   }
 })
 
-test('the proxy port responds to HTTP-01, with a stand-in until it has a certificate', async () => {
+test('the proxy port answers HTTP-01 challenges over TLS, using a placeholder certificate until it has a real one', async () => {
   const { addresses, records, store } = await startNode()
   const key = challengeKey('http-01', 't')
   await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
@@ -218,7 +219,7 @@ test('the proxy port responds to HTTP-01, with a stand-in until it has a certifi
   expect(await store(NAME)).toBe(await serialAt(addresses.proxy, NAME))
 })
 
-test('the redirect port takes the PROXY protocol, and has limits', async () => {
+test('the redirect port supports the PROXY protocol and per-IP connection limits', async () => {
   const url = '--proxy.public-url=https://*.example.com'
   const limit = '--proxy.limits.max-connections-per-address=1'
   const { addresses } = await startNode([REDIRECT, url, limit, ...BALANCED])
@@ -231,7 +232,7 @@ test('the redirect port takes the PROXY protocol, and has limits', async () => {
   await eventually(async () => expect(await ask()).toBe(429))
 })
 
-test('the redirect port cannot be another port of the node', () => {
+test('the redirect port cannot use the same address as another port of the node', () => {
   const argv = ['--proxy.redirect-addr=:8000']
   expect(() => loadConfig(serverConfig, { argv })).toThrow('cannot both listen on port 8000')
 })

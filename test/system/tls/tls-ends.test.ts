@@ -21,7 +21,7 @@ async function dialTls({ proxy }: Piko): Promise<Wire> {
   return new Wire(socket)
 }
 
-test('a cut answer to HTTP/1.0 is a reset: a plain end would call it complete', async () => {
+test('over TLS, a truncated response to an HTTP/1.0 client ends with a reset, since a clean close would look complete', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const client = await dialTls(piko)
   client.send(`GET / HTTP/1.0\r\n${TO}\r\n`)
@@ -33,7 +33,7 @@ test('a cut answer to HTTP/1.0 is a reset: a plain end would call it complete', 
   expect(await client.ending()).toBe('reset')
 })
 
-test('an upgraded connection that the service resets is reset', async () => {
+test('over TLS, a service reset of an upgraded connection propagates to the client', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const client = await dialTls(piko)
   client.send(`GET / HTTP/1.1\r\n${TO}Connection: upgrade\r\nUpgrade: echo\r\n\r\n`)
@@ -45,7 +45,7 @@ test('an upgraded connection that the service resets is reset', async () => {
   expect(await client.ending()).toBe('reset')
 })
 
-test('a connection serves one request after the other', async () => {
+test('a TLS connection serves consecutive keep-alive requests', async () => {
   const { piko } = await pikoWithHttpService((_request, response) => void response.end('hi'), {
     serverFlags,
   })

@@ -132,7 +132,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
   let nodes: readonly ClusterMember[]
   beforeAll(async () => startShared(async () => void (nodes = await start(setup))))
 
-  test('requests go through whole, on the node of the upstream and relayed', async () => {
+  test('request and response bodies arrive intact, both directly and through a relay', async () => {
     const body = randomBytes(1_000_000)
     for (const { addresses } of nodes) {
       const options = { method: 'POST', tls: setup.connectOptions }
@@ -143,7 +143,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
     }
   })
 
-  test('WebSockets echo, on the node of the upstream and relayed', async () => {
+  test('WebSocket messages are echoed, both directly and through a relay', async () => {
     for (const { addresses } of nodes) {
       const socket = openWebSocket(addresses.proxy, setup, '/')
       await once(socket, 'open')
@@ -156,8 +156,8 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
 
   test.each([
     ['an agent', registerTcpEcho],
-    ['a program with the SDK', registerSdk],
-  ])('bytes come back from %s, on the node of the upstream and relayed', async (_who, register) => {
+    ['an SDK listener', registerSdk],
+  ])('TCP data is echoed by %s, both directly and through a relay', async (_who, register) => {
     const bytes = randomBytes(300_000)
     for (const { addresses } of await start(setup, register)) {
       for (const connect of Object.values(TCP_CLIENTS)) {
@@ -167,7 +167,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
     }
   })
 
-  test('the status commands ask a node, and another one by way of it', async () => {
+  test('status commands work against a node directly and with --forward', async () => {
     const [owner, other] = nodes as [ClusterMember, ClusterMember]
     const asked = { code: 0, stdout: 'my-endpoint: 1\n', stderr: '' }
     expect(await status(owner, setup, 'upstream endpoints')).toEqual(asked)
@@ -175,7 +175,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
   })
 })
 
-test('a cluster that is moved to TLS node by node serves on meanwhile', async () => {
+test('a cluster keeps serving while it is migrated to TLS node by node', async () => {
   const [before, after] = [new TlsSetup('plain'), new TlsSetup('TLS')]
   // The plain one is told first whom to trust.
   const trust = after.clientFlags('--admin.tls.client')
@@ -211,7 +211,7 @@ const QUICK_SERVER = `
   https.listen(0, '127.0.0.1', () =>
     front.listen(0, '127.0.0.1', () => parentPort.postMessage(front.address().port)))`
 
-test('a server may answer the handshake before node:http has the connection', async () => {
+test('an outbound HTTPS request works when the server answers the handshake before node:http gets the socket', async () => {
   const { server, authority } = new TlsSetup('TLS')
   const answered = new Int32Array(new SharedArrayBuffer(4))
   const workerData = { answered, ...readCertificate(server) }

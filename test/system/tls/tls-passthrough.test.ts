@@ -94,7 +94,7 @@ async function openssl({ port }: { readonly port: number }, request: string): Pr
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
-  test('openssl sees the certificate of the service, which the nodes do not have', async ({
+  test("openssl sees the service's own certificate, which the nodes do not have", async ({
     skip,
   }) => {
     if (spawnSync('openssl', ['version']).status !== 0) skip('openssl is not installed')
@@ -105,7 +105,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(output).toMatch(/\r\n\r\n(?:6\r\n)?\/hello/)
   })
 
-  test('4 MiB go both ways at once, and not a bit is lost', async () => {
+  test('4 MiB are transferred intact in both directions at once', async () => {
     const byteCount = 4 * 1024 * 1024
     const service = createTlsServer({ ...ofService, allowHalfOpen: true })
     const { edge } = await startNodes(await listening(service), placement)
@@ -121,7 +121,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect([received, down]).toEqual([up, sent])
   })
 
-  test('each direction ends by itself, and a reset is a reset', async () => {
+  test('half-closes and resets propagate through a passthrough connection', async () => {
     const service = createTlsServer({ ...ofService, allowHalfOpen: true })
     const { edge } = await startNodes(await listening(service), placement)
     const first = once(service, 'secureConnection') as Promise<[TLSSocket]>
@@ -139,7 +139,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await other.ending()).toBe('reset')
   })
 
-  test('a service that cannot be reached is an alert, and the agent says why', async () => {
+  test('an unreachable service results in a TLS alert, and the agent logs the reason', async () => {
     const service = createServer(ofService)
     const port = await listening(service)
     service.close()
@@ -149,7 +149,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 })
 
-test('the ClientHello may come in any pieces', async () => {
+test('a ClientHello can arrive one byte at a time', async () => {
   const { edge } = await startNodes(await httpsService())
   const { port } = edge.addresses.proxy
   const pieces = new Duplex({
@@ -166,7 +166,7 @@ test('the ClientHello may come in any pieces', async () => {
   expect(client.authorized).toBe(true)
 })
 
-test('a port without a certificate refuses other names, and serves HTTP as before', async () => {
+test('a port without a certificate rejects unknown SNI names, and still serves plain HTTP', async () => {
   const { edge } = await startNodes(await httpsService())
   expect(await alertFor(edge, 'other.piko.example.com')).toBe(UNRECOGNIZED)
   expect(await alertFor(edge, '')).toBe(UNRECOGNIZED)
@@ -177,7 +177,7 @@ test('a port without a certificate refuses other names, and serves HTTP as befor
   expect(body.toString()).toBe('clear')
 })
 
-test('a port with a certificate serves other names itself', async () => {
+test('a port with a certificate terminates TLS for SNI names that have no passthrough listener', async () => {
   const { edge } = await startNodes(await httpsService(), 'one node', WITH_CERTIFICATE)
   expect(await namesFor(edge, HOST)).toContain('app.example')
   for (const name of ['other.piko.example.com', '']) {
@@ -192,7 +192,7 @@ test('a port with a certificate serves other names itself', async () => {
   ])
 })
 
-test('the name may be a domain of its own', async () => {
+test('the SNI name can be a configured or claimed custom domain', async () => {
   const yaml = `proxy:
   hosts:
     - host: app.example
@@ -210,7 +210,7 @@ test('the name may be a domain of its own', async () => {
   expect(await alertFor(node, 'other.example')).toBe(UNRECOGNIZED)
 })
 
-test('a tenant has its own endpoints, and its limits count', async () => {
+test("passthrough routes by tenant domain, and the tenant's limits apply", async () => {
   const yaml = `upstream:
   tenants:
     - id: acme
@@ -232,14 +232,14 @@ test('a tenant has its own endpoints, and its limits count', async () => {
   expect(await namesFor(node, name)).toContain(HOST)
 })
 
-test('a blocked endpoint is an alert', async () => {
+test('a blocked endpoint results in an access_denied TLS alert', async () => {
   const { edge } = await startNodes(await httpsService(), 'one node', [ON, '--proxy.hold=1m'])
   const params = { id: ENDPOINT }
   await new ApiClient(edge).get('blockEndpoint', { params, body: { for: '1h', reason: 'abuse' } })
   expect(await alertFor(edge, HOST)).toBe('ERR_SSL_TLSV1_ALERT_ACCESS_DENIED')
 })
 
-test('a node that stops lets connections finish', async () => {
+test('a stopping node lets passthrough connections finish', async () => {
   const service = createTlsServer({ ...ofService, allowHalfOpen: true })
   const flags = [ON, '--grace-period', '1m']
   const { edge } = await startNodes(await listening(service), 'one node', flags)
@@ -258,7 +258,7 @@ test('a node that stops lets connections finish', async () => {
   expect(edge.log.count('grace period is over; cutting what is still in flight')).toBe(0)
 })
 
-test('a node that stops does not wait for a ClientHello', async () => {
+test('a stopping node does not wait for an incomplete ClientHello', async () => {
   const { edge } = await startNodes(await httpsService(), 'one node', [
     ON,
     '--proxy.http.read-header-timeout=0',
@@ -269,7 +269,7 @@ test('a node that stops does not wait for a ClientHello', async () => {
   expect(await client.ending()).toBe('end')
 })
 
-test('an agent is told when its node passes no TLS through', async () => {
+test('a TLS agent gets a notice when passthrough is disabled on its node', async () => {
   const { edge, agent } = await startNodes(await httpsService(), 'one node', [])
   await agent.log.logged('notice of a node')
   expect(agent.log.fieldsOf('notice of a node')).toMatchObject([
@@ -279,7 +279,7 @@ test('an agent is told when its node passes no TLS through', async () => {
   expect(status).toBe(421)
 })
 
-test('a connection is counted while it is open, and logged when it ends', async () => {
+test('a passthrough connection shows in the metrics while open, and is logged when it closes', async () => {
   const { edge } = await startNodes(await httpsService())
   const client = await dialTls(edge)
   expect(await metricOf(edge, 'piko_proxy_tcp_connections_in_flight')).toBe(1)
@@ -290,14 +290,14 @@ test('a connection is counted while it is open, and logged when it ends', async 
   expect(await metricOf(edge, 'piko_proxy_tcp_sent_bytes_total')).toBeGreaterThan(500)
 })
 
-test('piko forward reaches the endpoint, too, with a token', async () => {
+test('piko forward can also reach a TLS passthrough endpoint', async () => {
   const { edge } = await startNodes(await httpsService())
   const { address } = await startForward(edge.addresses.proxy)
   const tls = { ca: authority.pem, servername: HOST }
   expect((await send(address, { tls, path: '/forwarded' })).body.toString()).toBe('/forwarded')
 })
 
-test('a program with the SDK has the certificate', async () => {
+test('an SDK listener with servesTls terminates TLS with its own certificate', async () => {
   const node = await startServer([ON])
   const { port } = node.addresses.upstream
   const listener = await listen(ENDPOINT, { url: `http://127.0.0.1:${port}`, servesTls: true })

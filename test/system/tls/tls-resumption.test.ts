@@ -21,7 +21,7 @@ async function resumedAt(first, others) {
   return visits.map(({ isResumed }) => isResumed)
 }
 
-test('TLS: a session resumes at the same port of another node only', ACROSS_THE_HOUR, async () => {
+test('TLS: a session resumes on the same port of another node, but not on its other ports', ACROSS_THE_HOUR, async () => {
   const [one, other] = [await startServer(setup.serverFlags), await startServer(setup.serverFlags)]
   const ports = PORTS.map((name) => other.addresses[name])
   for (const name of PORTS) {
@@ -30,7 +30,7 @@ test('TLS: a session resumes at the same port of another node only', ACROSS_THE_
 })
 
 test(
-  'TLS: without a secret, workers share sessions and nodes do not',
+  'TLS: without a cluster secret, sessions resume across workers but not across nodes',
   ACROSS_THE_HOUR,
   async () => {
     const { proxy } = await startNodeProcess('n1', ['--workers=2', ...WITHOUT_SECRET])

@@ -19,8 +19,8 @@ async function refusal({ log }: RunningServer, port: string) {
   return log.entry('tls handshake failed', (fields) => fields['port'] === port)
 }
 
-describe.each(PORTS)('on the %s port', (port) => {
-  test('plain HTTP is told that the port speaks TLS', async () => {
+describe.each(PORTS)('mTLS on the %s port', (port) => {
+  test('a plain HTTP request gets a 400 that says to use HTTPS', async () => {
     const node = await startServer(setup.serverFlags)
     const answer = await send(node.addresses[port])
     expect(answer.status).toBe(400)
@@ -32,7 +32,7 @@ describe.each(PORTS)('on the %s port', (port) => {
     })
   })
 
-  test('a client without a certificate is not let in, and the log says why', async () => {
+  test('a client without a certificate is rejected, and the reason is logged', async () => {
     const node = await startServer(setup.serverFlags)
     const tls = { ca: setup.authority.pem }
     await expect(send(node.addresses[port], { tls })).rejects.toThrow(/certificate required/)
@@ -41,15 +41,15 @@ describe.each(PORTS)('on the %s port', (port) => {
 
   test.each([
     ['expired', setup.authority.issue({ expired: true }), 'CERT_HAS_EXPIRED'],
-    ['of a stranger', new TestAuthority('Stranger').issue(), 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
-  ])('a client certificate that is %s is not let in', async (_name, files, reason) => {
+    ['from an unknown CA', new TestAuthority('Stranger').issue(), 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
+  ])('a client certificate that is %s is rejected, and the reason is logged', async (_name, files, reason) => {
     const node = await startServer(setup.serverFlags)
     const tls = { ca: setup.authority.pem, ...readCertificate(files) }
     await expect(send(node.addresses[port], { tls })).rejects.toThrow(/hang up|ECONNRESET/)
     expect(await refusal(node, port)).toMatchObject({ reason: `client certificate: ${reason}` })
   })
 
-  test('versions before TLS 1.2 are refused', async () => {
+  test('TLS versions below 1.2 are rejected', async () => {
     const node = await startServer(setup.serverFlags)
     const to = node.addresses[port]
     const { connectOptions: tls } = setup
@@ -59,7 +59,7 @@ describe.each(PORTS)('on the %s port', (port) => {
 })
 
 test.each(['upstream', 'admin'] as const)(
-  'a client that speaks only HTTP/2 is refused on the %s port',
+  'a client that offers only h2 in ALPN is rejected on the %s port',
   async (port) => {
     const node = await startServer(setup.serverFlags)
     const tls = { ...setup.connectOptions, ALPNProtocols: ['h2'] }
@@ -67,14 +67,14 @@ test.each(['upstream', 'admin'] as const)(
   },
 )
 
-test('an agent with a plain URL is told what the port speaks', async () => {
+test('an agent with an http URL logs that the port requires TLS', async () => {
   const node = await startServer(setup.serverFlags)
   const { log } = await startAgent(node.addresses.upstream, { port: 1 })
   const { reason } = await log.entry('refused by the server; giving up', () => true)
   expect(reason).toBe('400: this port speaks TLS: use https')
 })
 
-test('an agent with an https URL is told that the port is plain', async () => {
+test('an agent with an https URL logs that the port does not speak TLS', async () => {
   const node = await startServer()
   const { upstream } = node.addresses
   const flags = setup.connectFlags(upstream)
@@ -83,7 +83,7 @@ test('an agent with an https URL is told that the port is plain', async () => {
   expect(reason).toMatch(/it does not speak TLS; a URL that begins with http:\/\/ reaches it/)
 })
 
-test('a node that cannot check another one says so, and answers 502', async () => {
+test('forwarding to an admin port with an untrusted certificate returns 502, and logs the reason', async () => {
   const strict = setup.serverFlags.filter((flag) => !flag.startsWith('--admin.tls.client.'))
   const first = await startMember('n1', setup.serverFlags)
   const join = ['--cluster.join', `127.0.0.1:${first.addresses.gossip.port}`]
@@ -98,7 +98,7 @@ test('a node that cannot check another one says so, and answers 502', async () =
   })
 })
 
-test('a failed handshake is counted, and the certificate says when it ends', async () => {
+test("metrics report failed TLS handshakes and the certificate's expiry time", async () => {
   const { piko } = await pikoWithHttpService((_request, response) => void response.end(), {
     serverFlags: [`--proxy.tls.cert=${setup.server.cert}`, `--proxy.tls.key=${setup.server.key}`],
   })
@@ -111,7 +111,7 @@ test('a failed handshake is counted, and the certificate says when it ends', asy
   expect(days).toBeLessThan(2.1)
 })
 
-test('an https service is reached if its certificate is trusted, else not', async () => {
+test('an agent reaches an HTTPS service only if its certificate verifies or verification is disabled', async () => {
   const asked: (string | undefined)[] = []
   const server = createHttpsServer(readCertificate(setup.server), (request, response) => {
     asked.push(request.url)

@@ -23,15 +23,15 @@ test.each([
   ['SSL_CERT_FILE', { SSL_CERT_FILE: setup.authority.cert }],
   ['SSL_CERT_DIR', { SSL_CERT_DIR: dirname(setup.authority.cert) }],
   ['NODE_EXTRA_CA_CERTS', { NODE_EXTRA_CA_CERTS: setup.authority.cert }],
-])('an authority of %s is trusted', async (_name, env) => {
+])('a CA from %s is trusted', async (_name, env) => {
   expect(await outcome(env as Record<string, string>)).toBe('connected')
 })
 
-test('an authority that the system does not trust is not', async () => {
+test('a CA that is not in the system trust store is rejected', async () => {
   expect(await outcome({ SSL_CERT_FILE: stranger.authority.cert })).toBe('disconnected')
 })
 
-test('with root_cas the system’s authorities are not asked', async () => {
+test('root_cas replaces the system trust store', async () => {
   const env = { SSL_CERT_FILE: setup.authority.cert }
   const flags = [`--connect.tls.root-cas=${stranger.authority.cert}`]
   expect(await outcome(env, flags)).toBe('disconnected')

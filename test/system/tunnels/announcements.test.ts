@@ -79,7 +79,7 @@ class HandshakeRecorder {
   }
 }
 
-test('an agent keeps the id of a listener over reconnects; each listener has its own', async () => {
+test('a listener keeps its id across reconnects, and each listener has a distinct id', async () => {
   const node = await HandshakeRecorder.start()
   await startAgent(node.at, { port: 1 })
   const [first] = await node.announced(1)
@@ -92,7 +92,7 @@ test('an agent keeps the id of a listener over reconnects; each listener has its
   expect(other?.name).toBe(first?.name)
 })
 
-test('an agent has the name of its host, or that of connect.name', async () => {
+test('an agent announces its hostname, or connect.name if that is set', async () => {
   const node = await HandshakeRecorder.start()
   await startAgent(node.at, { port: 1 })
   await startAgent(node.at, { port: 1 }, { flags: ['--connect.name=Presse 7, Köln'] })
@@ -100,7 +100,7 @@ test('an agent has the name of its host, or that of connect.name', async () => {
   expect(agents.map(({ name }) => name)).toEqual([hostname(), 'Presse 7, Köln'])
 })
 
-test('agents say how they keep logins apart', async () => {
+test('an HTTP agent announces the connection-id feature, and a TCP agent connection-per-stream', async () => {
   const node = await HandshakeRecorder.start()
   await startAgent(node.at, { port: 1 })
   await startTcpAgent(node.at, { port: 1 })
@@ -115,7 +115,7 @@ test('agents say how they keep logins apart', async () => {
 })
 
 test.each(['tunnels', 'connections'])(
-  'all %s of a listener of the SDK have its id',
+  'all tunnels of an SDK listener announce the same listener id (option: %s)',
   async (option) => {
     const node = await HandshakeRecorder.start('2')
     const options = { url: `http://127.0.0.1:${node.at.port}`, [option]: 2 }
@@ -128,7 +128,7 @@ test.each(['tunnels', 'connections'])(
   },
 )
 
-test('a node keeps what an agent told, and tells it what it understands', async () => {
+test("a node logs an agent's announcement, and replies with its own features", async () => {
   const { node, url } = await startNode()
   await startListener(url)
   expect(node.log.fieldsOf('upstream connected')).toEqual([
@@ -168,7 +168,7 @@ async function handshake(node: RunningServer, fields: string): Promise<readonly 
   return lines
 }
 
-test('one that announced nothing is told nothing that it does not know', async () => {
+test('a client that sends no x-piko-agent header gets no x-piko-features header', async () => {
   const node = await startServer()
   const silent = await handshake(node, 'x-piko-client: js\r\n')
   expect(lineNames(silent)).not.toContain('x-piko-features')
@@ -178,10 +178,10 @@ test('one that announced nothing is told nothing that it does not know', async (
 
 test.each([
   ['malformed', 'x-piko-agent: id="unfinished\r\n'],
-  ['of a wrong type', 'x-piko-agent: id=7\r\n'],
+  ['wrongly typed', 'x-piko-agent: id=7\r\n'],
   ['longer than a kilobyte', `x-piko-agent: name="${'x'.repeat(1_024)}"\r\n`],
-  ['twice, and malformed together', `x-piko-agent: id="${ID}"\r\nx-piko-agent: (\r\n`],
-])('a field that is %s is ignored and counted; the listener is let in', async (_what, fields) => {
+  ['repeated and malformed when joined', `x-piko-agent: id="${ID}"\r\nx-piko-agent: (\r\n`],
+])('an x-piko-agent header that is %s is ignored and counted, and the listener still connects', async (_what, fields) => {
   const node = await startServer()
   await handshake(node, fields)
   await node.log.logged('upstream connected')
@@ -192,7 +192,7 @@ test.each([
   expect(node.log.fieldsOf('upstream connected')[0]).not.toHaveProperty('listener-id')
 })
 
-test('nodes tell each other what they read and understand', async () => {
+test('nodes gossip their relay version and features', async () => {
   const [n1] = await startCluster(2)
   const { text } = await adminPage(n1 as RunningServer, '/status/gossip/nodes/n2')
   const { Entries } = JSON.parse(text) as { Entries: { key: string; value: string }[] }
@@ -201,7 +201,7 @@ test('nodes tell each other what they read and understand', async () => {
   for (const [key, value] of GOSSIPED_FEATURES) expect(told.get(key)).toBe(value)
 })
 
-test('requests come through tunnels with an announcement', async () => {
+test('a tunnel with an announcement carries requests', async () => {
   const node = await startServer()
   const service = await HttpService.start((_request, response) => void response.end('here'))
   onTestFinished(async () => service.close())

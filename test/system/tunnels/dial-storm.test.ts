@@ -28,7 +28,7 @@ function testSignal(): AbortSignal {
 
 const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
 
-test('listeners dial a few at a time, and their first tunnels before the second ones', async () => {
+test("concurrent dials are limited, and every listener's first tunnel is dialled before any second one", async () => {
   const count = DIALS_MAX * 2
   const url = await startPort((request, head) => {
     const node = request.headers['x-piko-avoid'] === undefined ? 'n1' : 'n2'
@@ -48,7 +48,7 @@ test('listeners dial a few at a time, and their first tunnels before the second 
   expect(new Set(order.slice(0, count)).size).toBe(count)
 })
 
-test('a listener waits for as long as Retry-After asks', async () => {
+test('a listener honours Retry-After before it reconnects', async () => {
   const url = await startPort(({ socket }) => {
     socket.end('HTTP/1.1 503 Busy\r\nRetry-After: 5\r\nContent-Length: 0\r\n\r\n')
   })

@@ -43,7 +43,7 @@ async function inFlight(node: ClusterMember, metric: string): Promise<void> {
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
-  test('the end of a TCP service leaves no stream to its agent', async () => {
+  test('no stream to a Go Piko agent leaks when a TCP service closes', async () => {
     const { owner, edge } = await startSaying('bye', placement)
     const client = new TcpRouteClient(edge, { 'x-piko-half-close': 'true' })
     await client.opened()
@@ -55,7 +55,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     await inFlight(owner, 'piko_upstreams_open_streams')
   })
 
-  test('nor does the end of an upgraded one', async () => {
+  test('no stream to a Go Piko agent leaks when a service closes an upgraded connection', async () => {
     const { owner, edge } = await startSaying(`${SWITCH}bye`, placement)
     const client = await dialPort(edge.addresses.proxy)
     client.send(ASK)

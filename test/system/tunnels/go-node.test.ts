@@ -53,7 +53,7 @@ async function connection(start: StartAgent, hello: string, named = false) {
   return { stream, recorder, peer: await service.connection() }
 }
 
-test('a service with the PROXY protocol gets a header although the node sends none', async () => {
+test('a PROXY protocol service gets a header even though a Go Piko node sends no client address', async () => {
   const start: StartAgent = async (at, service) =>
     startTcpAgent(at, service, { flags: ['--proxy-protocol', 'v2'] })
   const { peer } = await connection(start, 'hello')
@@ -61,7 +61,7 @@ test('a service with the PROXY protocol gets a header although the node sends no
   expect(await peer.until('hello')).toBe('hello')
 })
 
-test('a TCP client that is gone takes its service connection along', async () => {
+test("with a Go Piko node, a TCP client's close fully closes the service connection", async () => {
   const { stream, recorder, peer } = await connection(startTcpAgent, 'last words')
   stream.end()
   expect(await peer.rest()).toBe('last words')
@@ -71,7 +71,7 @@ test('a TCP client that is gone takes its service connection along', async () =>
   await expect.poll(() => (peer.send('x'), peer.socket.destroyed)).toBe(true)
 })
 
-test('a service that ends its side ends both', async () => {
+test("with a Go Piko node, a service's half-close closes both directions", async () => {
   const { stream, recorder, peer } = await connection(startTcpAgent, 'hello')
   await peer.until('hello')
   peer.send('bye')
@@ -82,7 +82,7 @@ test('a service that ends its side ends both', async () => {
   await expect.poll(() => peer.socket.destroyed).toBe(true)
 })
 
-test('so does an upgraded connection end', async () => {
+test("with a Go Piko node, a client's close of an upgraded connection closes both directions", async () => {
   const upgrade = 'GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n'
   const { stream, recorder, peer } = await connection(startAgent, upgrade)
   await peer.head()
@@ -93,7 +93,7 @@ test('so does an upgraded connection end', async () => {
   await expect.poll(() => recorder.events).toContain('end')
 })
 
-test('at a node of this Piko each direction ends by itself', async () => {
+test('with a node that supports half-close, each direction closes independently', async () => {
   const { stream, recorder, peer } = await connection(startTcpAgent, 'a question', true)
   stream.end()
   expect(await peer.rest()).toBe('a question')

@@ -9,7 +9,7 @@ import { makeSigningKey, secondsFromNow, signToken } from '../../support/token-k
 
 const FINAL = 'refused by the server; giving up'
 
-test('a refused listener is logged by the node and the agent, without its token', async () => {
+test('a rejected listener is logged by both the node and the agent, without its token', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer(['--upstream.auth.hmac-secret-key', key.verifier])
   const token = await signToken(key, { piko: { endpoints: ['orders'] } })
@@ -32,7 +32,7 @@ test('a refused listener is logged by the node and the agent, without its token'
   expect(logged).not.toContain(signature)
 })
 
-test('the node logs each reason of an address once a minute', async () => {
+test('the node logs repeated listener rejections with the same IP and reason only once', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer(['--upstream.auth.hmac-secret-key', key.verifier])
   for (const endpointId of ['a', 'b', 'c']) {
@@ -46,7 +46,7 @@ test('the node logs each reason of an address once a minute', async () => {
 const signer = makeSigningKey('ES256')
 const KEYED = ['--upstream.auth.ecdsa-public-key', signer.verifier]
 
-test('an agent waits for the nbf of its token, unless that is far ahead', async () => {
+test("an agent retries until its token's nbf, but gives up if that is far in the future", async () => {
   const { addresses, log } = await startServer(KEYED)
   const agentWith = async (nbf: number) => {
     const flags = ['--connect.token', await signToken(signer, { nbf })]
@@ -61,7 +61,7 @@ test('an agent waits for the nbf of its token, unless that is far ahead', async 
   await log.logged('upstream connected')
 })
 
-test('an agent waits for the file of an expired token to be replaced', async () => {
+test('an agent with an expired token file keeps retrying until the file is replaced', async () => {
   const { addresses, log } = await startServer(KEYED)
   const file = join(mkdtempSync(join(tmpdir(), 'token-')), 'token')
   const expired = await signToken(signer, { exp: secondsFromNow(-60) })
@@ -75,7 +75,7 @@ test('an agent waits for the file of an expired token to be replaced', async () 
   await log.logged('upstream connected')
 })
 
-test('an agent gets in with a key that was published during the pause of look-ups', async () => {
+test('an agent connects with a key that was published during the JWKS refetch cooldown', async () => {
   const keys = await KeyServer.start()
   keys.serve({ old: makeSigningKey('ES256') })
   const { addresses, log } = await startServer(['--upstream.auth.jwks.endpoint', keys.url.href])
@@ -88,7 +88,7 @@ test('an agent gets in with a key that was published during the pause of look-up
   await log.logged('upstream connected')
 })
 
-test('a token of the port passes while the key set of its tenant pauses', async () => {
+test("a token signed with the port's key is accepted while its tenant's JWKS is in the refetch cooldown", async () => {
   const keys = await KeyServer.start()
   keys.serve({ own: makeSigningKey('ES256') })
   const auth = { jwks: { endpoint: keys.url.href } }
@@ -105,7 +105,7 @@ test.each([
   [{ aud: 'other' }, { claim: 'aud', found: 'other', expected: 'piko' }],
   [{ piko: { tenant_id: 'acme' } }, { claim: 'piko.tenant_id', found: 'acme', expected: '' }],
   [{ piko: { listen: ['a'] } }, { found: '["a"]', expected: 'shop' }],
-])('the node logs the claim that fails in %j', async (claims, logged) => {
+])('the node logs which claim caused it to reject a token with %j', async (claims, logged) => {
   const node = await startServer([...KEYED, '--upstream.auth.audience', 'piko'])
   const flags = ['--connect.token', await signToken(signer, { aud: 'piko', sub: 'd1', ...claims })]
   await startAgent(node.addresses.upstream, { port: 9 }, { flags, endpointId: 'shop' })

@@ -59,7 +59,7 @@ async function between(to: HostPort) {
 test.each([
   ['FIN', (agent: Socket, node: Socket) => [agent, node].map((socket) => socket.end())],
   ['RST', (agent: Socket, node: Socket) => [agent, node].map((s) => s.resetAndDestroy())],
-])('a tunnel that ends with %s is opened again, and requests work', async (_name, cut) => {
+])('a tunnel that is closed with %s reconnects, and requests work again', async (_name, cut) => {
   const node = await startServer()
   const middle = await between(node.addresses.upstream)
   const agent = await startAgent(middle, await service())
@@ -73,7 +73,7 @@ test.each([
   expect(await answer(piko)).toBe('here')
 })
 
-test('a node that starts again on its port has its agent back', async () => {
+test('an agent reconnects to a node that restarts on the same port', async () => {
   const first = await startServer()
   const agent = await startAgent(first.addresses.upstream, await service())
   await first.log.logged('upstream connected')
@@ -84,7 +84,7 @@ test('a node that starts again on its port has its agent back', async () => {
   expect(await answer(new Piko(second, agent))).toBe('here')
 })
 
-test('a service that is down is a 502, and up again is a 200', async () => {
+test('requests get 502 while the service is down, and 200 once it is back', async () => {
   const { piko, service: first } = await pikoWithHttpService((_request, response) => {
     response.end('first')
   })
@@ -120,7 +120,7 @@ async function refusing(statuses: readonly number[], { fields = {}, error = 'no'
 
 const BY_A_NODE = { fields: { 'x-piko-node': 'n1' } }
 
-test.each([400, 401, 403, 404, 409])('a %i of a node is the last answer', async (status) => {
+test.each([400, 401, 403, 404, 409])('an agent gives up after a %i from a node', async (status) => {
   const server = await refusing([status], BY_A_NODE)
   const { log } = await startAgent(server.address, { port: 1 })
   await log.logged('refused by the server; giving up')
@@ -129,7 +129,7 @@ test.each([400, 401, 403, 404, 409])('a %i of a node is the last answer', async 
   expect(server.dials()).toBe(1)
 })
 
-test('so is a 401 in the words of a Go server, which names no node', async () => {
+test("an agent gives up after a Go Piko server's 401, which has no x-piko-node header", async () => {
   const server = await refusing([401], { error: 'invalid token' })
   const { log } = await startAgent(server.address, { port: 1 })
   await log.logged('refused by the server; giving up')
@@ -137,7 +137,7 @@ test('so is a 401 in the words of a Go server, which names no node', async () =>
 })
 
 test.each([200, 302, 400, 401, 403, 404, 409, 418])(
-  'after a %i of what stands in front of the server an agent tries again',
+  'an agent retries after a %i from a proxy in front of the node',
   async (status) => {
     const server = await refusing([status])
     const { log } = await startAgent(server.address, { port: 1 })
@@ -150,7 +150,7 @@ test.each([200, 302, 400, 401, 403, 404, 409, 418])(
 )
 
 test.each([408, 426, 429, 500, 502, 503, 504])(
-  'after a %i of a node an agent tries again',
+  'an agent retries after a %i from a node',
   async (status) => {
     const server = await refusing([status, 404], BY_A_NODE)
     const { log } = await startAgent(server.address, { port: 1 })
@@ -159,7 +159,7 @@ test.each([408, 426, 429, 500, 502, 503, 504])(
   },
 )
 
-test('a node names itself in everything that it refuses', async () => {
+test('every rejection on the upstream port carries the x-piko-node header', async () => {
   const { addresses } = await startServer(['--upstream.auth.hmac-secret-key', 'secret'])
   const base = `http://127.0.0.1:${addresses.upstream.port}`
   const wire = await dialPort(addresses.upstream)
@@ -182,7 +182,7 @@ test('a node names itself in everything that it refuses', async () => {
   }
 })
 
-test('why an agent cannot connect is logged when it changes, and then not each time', async () => {
+test('an agent warns about a connection failure only when the reason changes', async () => {
   const server = await refusing([302, 302, 302, 401, 401, 302])
   const { log } = await startAgent(server.address, { port: 1 }, {})
   while (server.dials() < 7) await log.logged('disconnected', log.count('disconnected') + 1)
@@ -190,7 +190,7 @@ test('why an agent cannot connect is logged when it changes, and then not each t
   expect(warned).toHaveLength(3)
 })
 
-test('an agent that shuts down lets requests finish', async () => {
+test('a stopping agent lets in-flight requests finish', async () => {
   const { piko, service: raw } = await pikoWithRawService({ agentFlags: ['--grace-period', '20s'] })
   const client = await piko.dial()
   client.send(GET)
@@ -204,7 +204,7 @@ test('an agent that shuts down lets requests finish', async () => {
   await stopped
 })
 
-test('a node that shuts down lets requests finish, and then closes kept connections', async () => {
+test('a stopping node lets in-flight requests finish, and closes keep-alive connections', async () => {
   const { piko, service: raw } = await pikoWithRawService({
     serverFlags: ['--grace-period', '20s'],
   })
@@ -227,9 +227,9 @@ const ASK = `GET / HTTP/1.1\r\n${TO}Connection: Upgrade\r\nUpgrade: x\r\n\r\n`
 const SWITCH = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n'
 
 test.each([
-  ['a slow answer', GET, 'HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n'],
+  ['a slow response', GET, 'HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n'],
   ['an upgraded connection', ASK, SWITCH],
-])('the grace period cuts %s', async (_name, request, head) => {
+])('a stopping node aborts %s when the grace period ends', async (_name, request, head) => {
   const { piko, service: raw } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(request)
@@ -243,7 +243,7 @@ test.each([
   await peer.ending()
 })
 
-test('an agent cuts what its grace period does not suffice for', async () => {
+test('a stopping agent aborts requests that outlast its grace period', async () => {
   const { piko, service: raw } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(GET)
