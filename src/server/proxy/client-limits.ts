@@ -3,6 +3,7 @@ import { type BufferBudget, CENSUS_MS } from '../../mux/buffer-budget.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { clientNetwork } from '../../std/client-network.ts'
+import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { Decision } from '../access/access-control.ts'
@@ -57,8 +58,8 @@ export class ClientLimits {
   private readonly options: ClientLimitsOptions
   /** By client: the requests that wait here or are in flight. */
   private readonly counts = new Map<string, number>()
-  /** By client, in the order of their last use: when its costly heads so far are paid for. */
-  private readonly paidMs = new Map<string, number>()
+  /** Each client's token bucket for costly heads, least recently used first. */
+  private readonly buckets = new Map<string, number>()
 
   constructor(options: ClientLimitsOptions) {
     this.options = options
@@ -89,17 +90,17 @@ export class ClientLimits {
 
   /** Returns how long the head has to wait. One that will be refused is not charged. */
   private charge(client: string, costlyBytes: number): number {
-    const { paidMs } = this
+    const { buckets } = this
     const nowMs = performance.now()
-    for (const [oldest, untilMs] of paidMs) {
-      if (untilMs > nowMs) break
-      paidMs.delete(oldest)
+    for (const [oldest, fullAtMs] of buckets) {
+      if (fullAtMs > nowMs) break
+      buckets.delete(oldest)
     }
-    const startMs = Math.max(nowMs, paidMs.get(client) ?? 0)
-    const waitMs = startMs - nowMs - BURST_MS
+    const bucket = buckets.get(client)
+    const waitMs = bucketDebtMs(bucket, nowMs) - BURST_MS
     if (waitMs > HEAD_WAIT_MS_MAX) return waitMs
-    paidMs.delete(client)
-    paidMs.set(client, startMs + costlyBytes / COSTLY_BYTES_PER_MS)
+    buckets.delete(client)
+    buckets.set(client, chargeBucket(bucket, costlyBytes / COSTLY_BYTES_PER_MS, nowMs))
     return waitMs
   }
 

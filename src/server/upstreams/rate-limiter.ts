@@ -1,63 +1,62 @@
-/** Timers of Node are not exact, so that shorter waits would only cost time. */
-const SHORTEST_WAIT_MS = 1
+import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
+
+/** Node's timers have a resolution of 1 ms, so a shorter wait would only cost CPU. */
+const WAIT_MS_MIN = 1
+
+/** The bucket holds one second's worth of bytes. */
+const BURST_MS = 1_000
 
 /**
- * A limit in bytes per second (a token bucket). Bytes are subtracted from a balance that grows at
- * that rate, up to the bytes of one second. While it is overdrawn, streams wait in a queue:
+ * A bandwidth limit in bytes per second, as a token bucket that may be overdrawn:
  *
- *     ──behind──┬──overdrawn──┬──────────────┐
- *          -1 second          0          1 second
- *      nothing new        all wait     all go on
+ *     debt   0 ─────────────── 1 s ───────────────── 2 s ──────────────────▶
+ *              streams proceed     streams are queued    new requests are
+ *                                  (`isOverdrawn`)       rejected (`isBehind`)
  */
 export class ByteRate {
   private readonly bytesPerSecond: number
-  private balance: number
-  private filledMs = performance.now()
-  /** In the order of arrival. */
+  private bucket: number | undefined
+  /** Callbacks of the waiting streams, in FIFO order. */
   private readonly queue: (() => void)[] = []
   private timer: NodeJS.Timeout | undefined
 
   constructor(bytesPerSecond: number) {
     this.bytesPerSecond = bytesPerSecond
-    this.balance = bytesPerSecond
   }
 
   get isOverdrawn(): boolean {
-    return this.filled() < 0
+    return this.overdraftMs() > 0
   }
 
-  /** Whether the balance is overdrawn by more than the bytes of one second. */
+  /** Whether the bucket is overdrawn by more than one second's worth of bytes. */
   get isBehind(): boolean {
-    return this.filled() < -this.bytesPerSecond
+    return this.overdraftMs() > BURST_MS
   }
 
-  /** Subtracts bytes from the balance; a negative count returns them. */
+  /** Charges bytes to the bucket. A negative count refunds them. */
   spend(byteCount: number): void {
-    this.balance = this.filled() - byteCount
+    const costMs = (1_000 * byteCount) / this.bytesPerSecond
+    this.bucket = chargeBucket(this.bucket, costMs, performance.now())
   }
 
-  /** Calls `goOn` when the balance is not overdrawn and all earlier calls were served. */
-  wait(goOn: () => void): void {
-    this.queue.push(goOn)
-    this.timer ??= this.nextTurn()
+  /** Calls `resume` once the bucket is no longer overdrawn and all earlier waiters have resumed. */
+  wait(resume: () => void): void {
+    this.queue.push(resume)
+    this.timer ??= this.scheduleResume()
   }
 
-  private nextTurn(): NodeJS.Timeout {
-    const waitMs = (-this.filled() / this.bytesPerSecond) * 1_000
-    // Does not keep the process alive: the connections that wait do.
-    return setTimeout(() => this.serve(), Math.max(SHORTEST_WAIT_MS, waitMs)).unref()
+  private scheduleResume(): NodeJS.Timeout {
+    const waitMs = Math.max(WAIT_MS_MIN, this.overdraftMs())
+    // The waiting connections keep the process alive, so the timer does not have to.
+    return setTimeout(() => this.resumeWaiters(), waitMs).unref()
   }
 
-  private serve(): void {
+  private resumeWaiters(): void {
     while (this.queue.length > 0 && !this.isOverdrawn) this.queue.shift()?.()
-    this.timer = this.queue.length > 0 ? this.nextTurn() : undefined
+    this.timer = this.queue.length > 0 ? this.scheduleResume() : undefined
   }
 
-  private filled(): number {
-    const nowMs = performance.now()
-    const grown = ((nowMs - this.filledMs) / 1_000) * this.bytesPerSecond
-    this.filledMs = nowMs
-    this.balance = Math.min(this.bytesPerSecond, this.balance + grown)
-    return this.balance
+  private overdraftMs(): number {
+    return bucketDebtMs(this.bucket, performance.now()) - BURST_MS
   }
 }

@@ -1,4 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
+import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 import { type AccessRule, rateOf } from './settings.ts'
 
 export interface RuleRatesOptions {
@@ -21,7 +22,7 @@ const SWEEP_MS = 1_000
 export class RuleRates {
   private readonly options: RuleRatesOptions
   /** By the text of the rule, so that a reload refills nothing. */
-  private readonly fullAtMs = new Map<string, number>()
+  private readonly buckets = new Map<string, number>()
   private sweptMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RuleRatesOptions) {
@@ -29,7 +30,7 @@ export class RuleRates {
   }
 
   get size(): number {
-    return this.fullAtMs.size
+    return this.buckets.size
   }
 
   /** Counts a request and returns 0, or returns how long it would have to wait. */
@@ -39,19 +40,18 @@ export class RuleRates {
     const requests = rate.requests / this.options.processCount
     const costMs = rate.windowMs / requests
     const key = this.keyOf(rule, routeKey, nowMs)
-    const owedMs = Math.max(0, (this.fullAtMs.get(key) ?? 0) - nowMs)
-
-    const waitMs = owedMs - (Math.ceil(requests) - 1) * costMs
+    const bucket = this.buckets.get(key)
+    const waitMs = bucketDebtMs(bucket, nowMs) - (Math.ceil(requests) - 1) * costMs
     // Sums of fractions are not exact.
     if (waitMs > costMs / 1_000) return waitMs
-    this.fullAtMs.set(key, nowMs + owedMs + costMs)
+    this.buckets.set(key, chargeBucket(bucket, costMs, nowMs))
     return 0
   }
 
   private keyOf(rule: AccessRule, routeKey: RouteKey, nowMs: number): string {
     const shared = `${rule.tenant}\n${rule.endpoint}\n${rule.path}\n${rule.rate}\n`
     const own = shared + routeKey
-    if (this.fullAtMs.has(own)) return own
+    if (this.buckets.has(own)) return own
     if (this.size >= COUNTS_MAX) this.sweep(nowMs)
     return this.size < COUNTS_MAX && this.options.isServed(routeKey) ? own : shared
   }
@@ -59,6 +59,6 @@ export class RuleRates {
   private sweep(nowMs: number): void {
     if (nowMs - this.sweptMs < SWEEP_MS) return
     this.sweptMs = nowMs
-    for (const [key, fullAtMs] of this.fullAtMs) if (fullAtMs <= nowMs) this.fullAtMs.delete(key)
+    for (const [key, fullAtMs] of this.buckets) if (fullAtMs <= nowMs) this.buckets.delete(key)
   }
 }

@@ -1,4 +1,5 @@
 import { clientNetwork } from '../../../std/client-network.ts'
+import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 
 /** Downloads at once, of a node and of one client. */
 export const DOWNLOADS_MAX = 32
@@ -8,7 +9,8 @@ export const CLIENT_DOWNLOADS_MAX = 4
 export const BYTES_PER_SECOND_MIN = 8_192
 export const BEHIND_MS = 60_000
 
-const CATCH_UP_MS = 20
+/** A small burst allowance, so that timers that fire late do not lower the rate. */
+const BURST_MS = 20
 
 export interface DownloadLimitsOptions {
   /** Each process has its share of the node's limits. */
@@ -29,8 +31,8 @@ export interface Download {
 export class DownloadLimits {
   private readonly options: DownloadLimitsOptions
   private readonly running = new Set<Download>()
-  /** When the pieces that were let through so far have used up their time. */
-  private paidUntilMs = 0
+  /** The token bucket that all downloads share. */
+  private bucket: number | undefined
 
   constructor(options: DownloadLimitsOptions) {
     this.options = options
@@ -76,9 +78,9 @@ export class DownloadLimits {
   private async turnFor(byteCount: number): Promise<void> {
     const { bytesPerSecond, processCount } = this.options
     const nowMs = performance.now()
-    // Timers are late, and that time is made up for.
-    const dueMs = Math.max(this.paidUntilMs, nowMs - CATCH_UP_MS)
-    this.paidUntilMs = dueMs + (1_000 * byteCount * processCount) / bytesPerSecond()
-    if (dueMs > nowMs) await new Promise((resolve) => setTimeout(resolve, dueMs - nowMs))
+    const waitMs = bucketDebtMs(this.bucket, nowMs) - BURST_MS
+    const costMs = (1_000 * byteCount * processCount) / bytesPerSecond()
+    this.bucket = chargeBucket(this.bucket, costMs, nowMs)
+    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs))
   }
 }

@@ -1,3 +1,5 @@
+import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
+
 /** The time that checks of wrong passwords may take for one client before it has to pause. */
 export const SAVED_MS = 1_000
 /** Beyond that, a client pauses ten times as long as each check took. */
@@ -13,20 +15,21 @@ export const CLIENTS_MAX = 10_000
  */
 export class GuessBudget {
   /** By client, in the order of their last wrong password. */
-  private readonly fullAtMs = new Map<string, number>()
+  private readonly buckets = new Map<string, number>()
 
   isSpent(client: string, nowMs: number): boolean {
-    return (this.fullAtMs.get(client) ?? 0) - nowMs > SAVED_MS * PAUSE_FACTOR
+    return bucketDebtMs(this.buckets.get(client), nowMs) > SAVED_MS * PAUSE_FACTOR
   }
 
   /** A password of the client was wrong. */
   charge(client: string, checkMs: number, nowMs: number): void {
-    const fromMs = Math.max(this.fullAtMs.get(client) ?? 0, nowMs)
-    this.fullAtMs.delete(client)
-    this.fullAtMs.set(client, fromMs + Math.min(checkMs, CHARGE_MAX_MS) * PAUSE_FACTOR)
-    for (const [oldest, fullAtMs] of this.fullAtMs) {
-      if (fullAtMs > nowMs && this.fullAtMs.size <= CLIENTS_MAX) return
-      this.fullAtMs.delete(oldest)
+    const bucket = this.buckets.get(client)
+    const costMs = Math.min(checkMs, CHARGE_MAX_MS) * PAUSE_FACTOR
+    this.buckets.delete(client)
+    this.buckets.set(client, chargeBucket(bucket, costMs, nowMs))
+    for (const [oldest, fullAtMs] of this.buckets) {
+      if (fullAtMs > nowMs && this.buckets.size <= CLIENTS_MAX) return
+      this.buckets.delete(oldest)
     }
   }
 }
