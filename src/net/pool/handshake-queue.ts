@@ -1,86 +1,66 @@
-/** Begins a dial. It calls `over` when its handshake has succeeded, failed or been cancelled. */
-export type StartDial = (over: () => void) => void
+import { FairQueue } from '../../std/fair-queue.ts'
 
-/** The most dials that hold a place. One turn of the event loop may have to serve them all. */
+/** Starts a dial, which calls `release` when its handshake succeeds, fails or is cancelled. */
+export type StartDial = (release: () => void) => void
+
+/** The number of handshake slots. One event-loop iteration may have to process all of them. */
 export const HANDSHAKES_MAX = 2
 
 /**
- * How long a dial holds its place at most. A service that is far away or silent still gets 200
- * dials a second, which is about what one core can complete.
+ * How long a dial may hold its slot. A distant or unresponsive service therefore still gets 200
+ * dials per second, which is about what one core can complete.
  */
 export const PLACE_MS = 10
 
 /**
- * Spreads the TLS handshakes with one service over time. Each costs milliseconds of CPU, so a
- * thousand at once would stop the event loop for seconds. Clients take turns, so that a burst of
- * one client delays only its own requests. Every second place goes to the shortest line: with turns
- * alone, a burst from many addresses would leave a quiet client almost none.
+ * Limits concurrent TLS handshakes with one service. Each costs milliseconds of CPU, so a thousand
+ * at once would block the event loop for seconds. Clients are served round-robin, so one client's
+ * burst delays only its own requests. Every second slot goes to the client with the shortest queue,
+ * because with round-robin alone, a burst from many addresses would starve a quiet client.
  *
  *     a: ▢▢▢▢▢▢ ─┐
- *     b: ▢ ──────┴─ in turns ─▶ [ ▣ ▣ ] ── over, or PLACE_MS later ─▶ the place is free
+ *     b: ▢ ──────┴─ round-robin ─▶ [ ▣ ▣ ] ── released or timed out ─▶ the slot is free
  */
 export class HandshakeQueue {
-  /**
-   * Waiting dials by client, in the order of their turns; no line is empty. Each dial belongs to a
-   * request, so the limits on requests bound them.
-   */
-  private readonly lines = new Map<string, Set<StartDial>>()
-  private isTurnOfShortest = false
-  /** 0 while dials wait. */
-  private freePlaces = HANDSHAKES_MAX
+  /** Each queued dial belongs to a request, so the request limits bound this queue. */
+  private readonly queued = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
+  private prefersShortest = false
+  /** Always 0 while dials are queued. */
+  private freeSlots = HANDSHAKES_MAX
 
-  /** Whether a dial would have to wait. */
+  /** Whether a new dial would have to wait. */
   get isFull(): boolean {
-    return this.freePlaces === 0
+    return this.freeSlots === 0
   }
 
-  /** `start` may be called before this returns. The returned function withdraws it. */
+  /** Returns a function that removes the dial from the queue. May call `start` synchronously. */
   add(client: string, start: StartDial): () => void {
     if (this.isFull) {
-      this.lines.set(client, (this.lines.get(client) ?? new Set<StartDial>()).add(start))
+      this.queued.add(client, start)
     } else {
-      this.freePlaces -= 1
-      this.begin(start)
+      this.freeSlots -= 1
+      this.run(start)
     }
-    return () => this.remove(client, start)
+    return () => this.queued.remove(client, start)
   }
 
-  private remove(client: string, start: StartDial): void {
-    const line = this.lines.get(client)
-    if (line?.delete(start) === true && line.size === 0) this.lines.delete(client)
-  }
-
-  private begin(start: StartDial): void {
-    let isOver = false
-    const over = (): void => {
-      if (isOver) return
-      isOver = true
+  private run(start: StartDial): void {
+    let isReleased = false
+    const release = (): void => {
+      if (isReleased) return
+      isReleased = true
       clearTimeout(timer)
-      // Not at once: when a client cancels all its requests, each would start the dial of the next.
-      setImmediate(() => this.passPlace())
+      // Deferred: when a client cancels all its requests, each would otherwise start the next dial.
+      setImmediate(() => this.reassignSlot())
     }
-    const timer = setTimeout(over, PLACE_MS)
-    start(over)
+    const timer = setTimeout(release, PLACE_MS)
+    start(release)
   }
 
-  private passPlace(): void {
-    const next = this.takeNext()
-    if (next === undefined) this.freePlaces += 1
-    else this.begin(next)
-  }
-
-  private takeNext(): StartDial | undefined {
-    let [chosen] = this.lines
-    if (chosen === undefined) return undefined
-    this.isTurnOfShortest = !this.isTurnOfShortest
-    if (this.isTurnOfShortest) {
-      for (const entry of this.lines) if (entry[1].size < chosen[1].size) chosen = entry
-    }
-    const [client, line] = chosen
-    const [start] = line
-    line.delete(start as StartDial)
-    this.lines.delete(client)
-    if (line.size > 0) this.lines.set(client, line)
-    return start
+  private reassignSlot(): void {
+    if (this.queued.size > 0) this.prefersShortest = !this.prefersShortest
+    const next = this.prefersShortest ? this.queued.nextFromShortest() : this.queued.next()
+    if (next === undefined) this.freeSlots += 1
+    else this.run(next)
   }
 }

@@ -45,6 +45,8 @@ export class PooledSocket implements Flushable {
   user: PooledSocketHandler | undefined
   /** Whether the socket has served a request before, so the service may have closed it as idle. */
   reused = false
+  /** While the socket waits for a handshake slot: whether its request may be sent twice. */
+  isReplayable = true
   idleSinceMs = 0
   /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY

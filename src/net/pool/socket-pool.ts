@@ -1,6 +1,7 @@
 import { Socket } from 'node:net'
 import type { OnReadOpts } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import { FairQueue } from '../../std/fair-queue.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
@@ -59,10 +60,10 @@ export class SocketPool {
   /** Idle sockets that serve one client connection only, by its id, the oldest first. */
   private readonly bound = new Map<string, PooledSocket>()
   /**
-   * By client, the oldest first: sockets that wait for their turn to dial and may take a used
-   * connection instead, each with whether its request may be sent twice. No line is empty.
+   * Sockets whose dial waits for a handshake slot. Each may take over a connection that its client
+   * releases in the meantime.
    */
-  private readonly waiting = new Map<string, Map<PooledSocket, boolean>>()
+  private readonly waiting = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -131,7 +132,7 @@ export class SocketPool {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
     // A client in the middle of a burst would take every connection that the others release.
-    const isInLine = this.waiting.size > 0 && this.waiting.has(user.client ?? '')
+    const isInLine = this.waiting.size > 0 && this.waiting.peek(user.client ?? '') !== undefined
     const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.freshMs()
     const pooled = isInLine ? undefined : this.take(user, idleMaxMs)
     if (pooled === undefined) return this.dialOrWait(user, isReplayable)
@@ -150,25 +151,18 @@ export class SocketPool {
     const hasToWait = this.options.handshakes?.isFull === true
     const pooled = this.dial(user)
     if (!hasToWait) return pooled
-    const client = user.client ?? ''
-    const line = this.waiting.get(client) ?? new Map<PooledSocket, boolean>()
-    this.waiting.set(client, line.set(pooled, isReplayable))
+    pooled.isReplayable = isReplayable
+    this.waiting.add(user.client ?? '', pooled)
     return pooled
-  }
-
-  private stopWaiting(client: string, pooled: PooledSocket): void {
-    const line = this.waiting.get(client)
-    if (line?.delete(pooled) === true && line.size === 0) this.waiting.delete(client)
   }
 
   /** Gives the connection of `released` to the client's first waiting socket, if it is idle. */
   private handToWaiting(client: string, released: PooledSocket): void {
-    const [first] = this.waiting.get(client) ?? []
+    const pooled = this.waiting.peek(client)
     const at = this.idle.lastIndexOf(released)
-    if (first === undefined || at < 0 || !released.isUsable) return
+    if (pooled === undefined || at < 0 || !released.isUsable) return
     this.idle.splice(at, 1)
-    const [pooled, isReplayable] = first
-    if (!isReplayable) this.lookBeforeWriting(pooled)
+    if (!pooled.isReplayable) this.lookBeforeWriting(pooled)
     pooled.takeOver(released)
   }
 
@@ -249,7 +243,7 @@ export class SocketPool {
     const client = pooled.user?.client ?? ''
     let cancel: (() => void) | undefined
     const withdraw = handshakes.add(client, (over) => {
-      this.stopWaiting(client, pooled)
+      this.waiting.remove(client, pooled)
       const cancelDial = this.open(options, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', over).once('close', over)
         else over()
@@ -261,7 +255,7 @@ export class SocketPool {
       }
     })
     return () => {
-      this.stopWaiting(client, pooled)
+      this.waiting.remove(client, pooled)
       withdraw()
       cancel?.()
     }

@@ -1,4 +1,4 @@
-import { FairQueue } from '../../auth/fair-queue.ts'
+import { FairQueue } from '../../std/fair-queue.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 

@@ -41,3 +41,11 @@ test('removing an item does not affect the other items', () => {
   expect(queue.size).toBe(1)
   expect(drained(queue)).toEqual(['a2'])
 })
+
+test('nextFromShortest serves the client with the fewest items, and peek removes nothing', () => {
+  const queue = filled(10, ['a1', 'a2', 'a3', 'b1', 'b2', 'c1', 'c2'])
+  expect([queue.peek('b'), queue.peek('unknown'), queue.size]).toEqual(['b1', undefined, 7])
+  expect(queue.nextFromShortest()).toBe('b1')
+  expect(drained(queue)).toEqual(['a1', 'c1', 'b2', 'a2', 'c2', 'a3'])
+  expect(queue.nextFromShortest()).toBeUndefined()
+})
