@@ -14,7 +14,7 @@ const RELEASES = ['0.1.0', '0.2.0', '0.3.0']
 const DECLARATIONS = ['index.d.ts', 'index.d.cts', 'admin.d.ts', 'admin.d.cts']
 
 /** The programs import the sources, so that editors need no build. Here they get the package. */
-const SOURCE_ENTRY = /'[./]+src\/client(.*)\/index\.ts'/g
+const SOURCE_ENTRY = /'[./]+src\/sdk(.*)\/index\.ts'/g
 
 let folder: string
 let compiler: ts.Program

@@ -16,8 +16,8 @@ const ENTRIES = {
   run: /^cli\/run\.ts$/,
   commands: /^cli\/commands\.ts$/,
   section: /^config\/(.*\/)?section\.ts$/,
-  piko: /^client\/index\.ts$/,
-  'piko/admin': /^client\/admin\/index\.ts$/,
+  piko: /^(?:sdk|client)\/index\.ts$/,
+  'piko/admin': /^(?:sdk|client)\/admin\/index\.ts$/,
 } as const
 
 /** Piko at one commit, built from its sources with the installed dependencies. */
