@@ -8,10 +8,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.4.0
+    helm.sh/chart: piko-0.5.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -34,10 +34,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.4.0
+    helm.sh/chart: piko-0.5.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about nodes, for Prometheus. Severity `critical`: clients are affected, or soon will be.
@@ -282,10 +282,10 @@ metadata:
   name: piko-dashboard-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.4.0
+    helm.sh/chart: piko-0.5.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -299,10 +299,10 @@ metadata:
   name: piko-dashboard-overview
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.4.0
+    helm.sh/chart: piko-0.5.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -316,10 +316,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -342,10 +342,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about agents, for Prometheus. Agents have metrics once server.enabled is set.
@@ -396,10 +396,10 @@ metadata:
   name: piko-agent-dashboard-agents
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:

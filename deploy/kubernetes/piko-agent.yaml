@@ -10,10 +10,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -29,10 +29,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -43,10 +43,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 data:
   agent.yaml: |
@@ -68,10 +68,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.4.0
+    helm.sh/chart: piko-agent-0.5.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 2
@@ -88,10 +88,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: piko-agent-0.4.0
+        helm.sh/chart: piko-agent-0.5.0
         app.kubernetes.io/name: piko-agent
         app.kubernetes.io/instance: "piko-agent"
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Settings that do not reload take effect with new pods.
@@ -118,7 +118,7 @@ spec:
               app.kubernetes.io/instance: "piko-agent"
       containers:
         - name: piko
-          image: "piko:0.4.0"
+          image: "piko:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - agent

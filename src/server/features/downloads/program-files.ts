@@ -25,9 +25,9 @@ const PIECE_BYTES = 65_536
  * The files that a node offers for download. Requests can only select from this list, so no name
  * from a request ever reaches the file system.
  *
- *     piko_0.4.0.cjs                the running bundle, even if embedded in an executable
- *     piko_0.4.0_linux_x64.tar.gz   from `downloads.dir`, with the checksum from checksums.txt
- *     piko_0.4.0_linux_x64          the running executable
+ *     piko_0.5.0.cjs                the running bundle, even if embedded in an executable
+ *     piko_0.5.0_linux_x64.tar.gz   from `downloads.dir`, with the checksum from checksums.txt
+ *     piko_0.5.0_linux_x64          the running executable
  */
 export class ProgramFiles {
   private own: Promise<ProgramFile[]> | undefined
