@@ -5,7 +5,12 @@ import { Build } from './build.ts'
 import { publicSurface } from './public-surface.ts'
 import { releaseFile } from './releases.ts'
 
-// Writes the file of a release: `npx tsx test/releases/record.ts <commit>`, by default of HEAD.
+// Records the public surface of a commit, by default HEAD:
+//
+//     node --import tsx/esm test/releases/record.ts <commit>
+//
+// Plain `tsx` also hooks `require`, so the build's modules would load twice. `instanceof` then
+// fails for its errors, and the recorded exit codes are wrong.
 const named = `${process.argv[2] ?? 'HEAD'}^{commit}`
 const commit = execFileSync('git', ['rev-parse', '--verify', named], { encoding: 'utf8' }).trim()
 const build = await Build.of(commit)
