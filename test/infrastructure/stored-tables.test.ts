@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { expectRecords, expectUsage, StoredState } from '../releases/stored-state.ts'
+import { expectRecords, expectUsage, MADE_UP, StoredState } from '../releases/stored-state.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
 import { startServer } from '../support/piko.ts'
@@ -26,7 +26,9 @@ test.each(StoredState.all())(
     expect(await postgres.query('SELECT now()')).toEqual([{ now: new Date(savedAtMs) }])
     stored.setClock()
 
-    const node = await startServer([`--state-url=${postgres.url}`])
+    // Since 0.4.0 the tables belong to the cluster with this secret.
+    const secret = `--cluster.secret=${MADE_UP.clusterSecret}`
+    const node = await startServer([`--state-url=${postgres.url}`, secret])
     await expectRecords(node, stored.expected)
     await expectUsage(node, stored.expected)
 

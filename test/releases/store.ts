@@ -16,7 +16,7 @@ import { startPostgres } from '../support/database-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
-import { Pebble } from '../support/pebble.ts'
+import { Pebble, problem, reservedPort } from '../support/pebble.ts'
 import { RunningProgram } from '../support/running-program.ts'
 import { MADE_UP, storedBy, StoredState, type Expected } from './stored-state.ts'
 
@@ -36,6 +36,7 @@ const LISTS = [
   'access/rules',
   'join-keys',
   'agents',
+  'ports',
 ]
 
 const scratch = mkdtempSync(join(tmpdir(), 'piko-store-'))
@@ -57,29 +58,35 @@ test('the release stores its state', async () => {
   webhookUrl = `http://127.0.0.1:${receiver.port}/piko`
   await writeLog(await writeSnapshot())
   await writeOtherForms((await startPostgres()).url)
-  expect(new StoredState(version).expected.usage).toMatchObject([{ requests: 3 }])
+  expect(new StoredState(version).expected.usage).toContainEqual(
+    expect.objectContaining({ requests: 3 }),
+  )
 })
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
 /** The first run ends cleanly, so its records are in the snapshot. Resolves with a join key. */
 async function writeSnapshot(): Promise<string> {
-  const node = await startNode(...orderingFlags())
+  const port = await reservedPort()
+  const node = await startNode(...orderingFlags(), `--proxy.tcp-port-range=${port}-${port}`)
+  await joinAndLeave(node)
   await writeSettings(node)
   const terms = { names: 'pump-*', uses: 10, labels: { site: 'north' }, approve: true }
-  const { key } = await node.api('POST', 'join-keys', terms)
-  await node.api('POST', 'join-keys', { names: 'till-1', listen: ['{name}-*'], tenant: 'acme' })
+  const replicas = { shared: ['pumps'], reenroll: 'approve' }
+  const { key } = await node.api('POST', 'join-keys', { ...terms, ...replicas })
+  const till = { names: 'till-1', listen: ['{name}', '{name}-*'], tenant: 'acme', approve: true }
+  const tillKey = (await node.api('POST', 'join-keys', till)).key
+  await (await enroll(node, 'till-1', tillKey)).stop('SIGKILL')
   for (const name of ['pump-2', 'pump-3', 'pump-4', 'pump-5']) {
     await (await enroll(node, name, key)).stop('SIGKILL')
   }
   await node.api('POST', 'agents/pump-3/remove')
   await node.api('POST', 'agents/pump-4/remove')
   await node.api('DELETE', 'agents/pump-4')
+  await failOrders(node, key)
   const agent = await enroll(node, 'pump-1', key, join(folder, 'agent'))
-  await node.api('POST', 'agents/pump-1/approve')
-  await eventually(async () => {
-    assert.equal((await node.api('GET', 'certificates')).certificates[0].state, 'valid')
-  })
+  await node.api('PATCH', 'agents/pump-1', { labels: { site: 'south' } })
+  await approveAndCertify(node)
   const tls = { servername: 'pump-1.piko.test', ca: pebble.rootPem }
   const request = { tls, headers: { host: tls.servername, 'x-piko-endpoint': 'pump-1' } }
   for (let count = 0; count < 3; count++)
@@ -87,6 +94,65 @@ async function writeSnapshot(): Promise<string> {
   await node.child.stop('SIGTERM')
   await agent.stop('SIGTERM')
   return key
+}
+
+/** A node writes members.json only once it has had a peer. */
+async function joinAndLeave(node: Node): Promise<void> {
+  const peer = await startNode(
+    '--cluster.node-id=n2',
+    `--cluster.join=${node.gossip}`,
+    `--state-dir=${join(scratch, 'n2')}`,
+    '--proxy.bind-addr=127.0.0.1:0',
+  )
+  const members = () => readFileSync(join(stateDir, 'members.json'), 'utf8')
+  await eventually(() => assert.match(members(), /"n2"/))
+  await peer.child.stop('SIGTERM')
+  await eventually(() => assert.deepEqual(JSON.parse(members()).accepted.members, ['n1']))
+}
+
+/** The orders of pump-6 meet a deactivated account, a failed validation and a rate limit. */
+async function failOrders(node: Node, joinKey: string): Promise<void> {
+  // The first order, and the account look-up that follows its refusal.
+  const refused = ['order-plz', 'sign-me-up']
+  pebble.intercept = async ({ resource }, pass) => {
+    if (resource === refused[0]) {
+      refused.shift()
+      return problem(403, { type: 'unauthorized', detail: 'deactivated' })
+    }
+    const response = await pass()
+    if (resource !== 'authZ') return response
+    const body = JSON.stringify({ ...JSON.parse(String(response.body)), status: 'invalid' })
+    return { status: 200, body }
+  }
+  const agent = await enroll(node, 'pump-6', joinKey)
+  await node.api('POST', 'agents/pump-6/approve')
+  await logged(/"replacedMs":/)
+  await logged(/"failedValidations":1/)
+  const limit = problem(429, { type: 'rateLimited', detail: 'too many', retryAfter: '86400' })
+  pebble.intercept = async ({ resource }, pass) => (resource === 'order-plz' ? limit : pass())
+  await node.api('POST', 'certificates/pump-6.piko.test/renew')
+  await logged(/"isLimited":true/)
+  await agent.stop('SIGTERM')
+}
+
+/** pump-1 gets a certificate with an early renewal window. It is revoked and replaced. */
+async function approveAndCertify({ api }: Node): Promise<void> {
+  const [from, to] = [20, 22].map((hours) => new Date(Date.now() + hours * 3_600_000))
+  const advice = {
+    suggestedWindow: { start: from, end: to },
+    explanationURL: 'https://ca.test/incident',
+  }
+  pebble.intercept = async ({ path }, pass) =>
+    path.includes('renewalInfo') ? { status: 200, body: JSON.stringify(advice) } : pass()
+  await api('POST', 'agents/pump-1/approve')
+  await logged(/"urgentMs":/)
+  await api('POST', 'certificates/pump-1.piko.test/revoke', { reason: 'superseded' })
+  await logged(/^(?=.*"urgentRenewals":1).*"explanationUrl":/m)
+}
+
+/** Waits until the node has appended a matching record to its log. */
+async function logged(pattern: RegExp): Promise<void> {
+  await eventually(() => assert.match(readFileSync(join(stateDir, 'records.log'), 'utf8'), pattern))
 }
 
 /** The records that operators write. */
@@ -108,8 +174,23 @@ async function writeSettings({ api }: Node): Promise<void> {
   await api('POST', 'endpoints/wiki/capture', { for: '5m' })
   await api('PUT', `listeners/${'a'.repeat(32)}/share`, { weight: 7, priority: 1 })
   await api('POST', 'services', { id: 'db', via: 'site', target: 'db.test:5432', protocol: 'tcp' })
+  const https = { via: 'site', target: 'crm.test:443', protocol: 'https', host: 'crm.example.com' }
+  const tls = { server_name: 'crm.internal', root_cas: pebble.rootPem }
+  await api('POST', 'services', { id: 'crm', ...https, ...tls })
+  await api('POST', 'services', { id: 'printer', ...https, insecure_skip_verify: true })
+  await api('POST', 'endpoints/ssh/ports?tenant=acme', { for: '1h', networks: ['192.0.2.0/24'] })
   const rule = { endpoint: 'www', path: '/docs', networks: ['192.0.2.0/24'], rate: '10/s' }
   await api('PUT', 'access/rules/docs', { ...rule, allow: ['public'] })
+  await api('PUT', 'access/rules/pumps', { endpoint: 'pump-*', allow: ['public'] })
+  const forward = { forward_url: 'http://127.0.0.1:9/auth', forward_headers: ['Authorization'] }
+  await api('PUT', 'access/rules/crm', { endpoint: 'crm', allow: ['forward'], ...forward })
+  const claims = { 'realm_access/roles': ['ops'], email: ['*@example.com'] }
+  await api('PUT', 'access/rules/ops', {
+    endpoint: 'ops',
+    tenant: 'acme',
+    allow: ['token'],
+    claims,
+  })
 }
 
 /** The second run is killed during an order, so it leaves a log, a challenge and a held lease. */
@@ -118,6 +199,10 @@ async function writeLog(joinKey: string): Promise<void> {
   await node.api('POST', 'tokens/revoke', { sub: 'lost-device', tenant: 'acme' })
   await node.api('DELETE', 'tokens/revocations/jti:found')
   await node.api('POST', 'agents/pump-2/approve')
+  // A second key pair for an enrolled name waits as a candidate.
+  const reimaged = await enroll(node, 'pump-5', joinKey, join(scratch, 'reimaged'))
+  await logged(/agent-candidate/)
+  await reimaged.stop('SIGKILL')
   const challenged = new Promise<void>((resolve) => {
     pebble.intercept = async ({ resource }, pass) =>
       resource === 'chalZ' ? new Promise(() => resolve()) : pass()
@@ -166,6 +251,7 @@ function orderingFlags(): string[] {
     `--proxy.bind-addr=127.0.0.1:${pebble.tlsPort}`,
     '--proxy.public-url=https://*.piko.test',
     '--proxy.tls.acme',
+    `--proxy.auth.hmac-secret-key=${MADE_UP.proxyKey}`,
   ]
 }
 
@@ -173,6 +259,7 @@ async function startNode(...flags: string[]) {
   const child = start(
     'server',
     '--cluster.node-id=n1',
+    `--cluster.secret=${MADE_UP.clusterSecret}`,
     '--shutdown.delay=0',
     `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`,
     ...['upstream', 'admin', 'cluster.gossip'].map((port) => `--${port}.bind-addr=127.0.0.1:0`),
@@ -189,7 +276,8 @@ async function startNode(...flags: string[]) {
     assert(response.ok, `${method} ${path}: ${text}`)
     return JSON.parse(text)
   }
-  return { child, admin, upstream, api, proxy: { host: '127.0.0.1', port: started['proxy-port'] } }
+  const proxy = { host: '127.0.0.1', port: started['proxy-port'] }
+  return { child, admin, upstream, api, proxy, gossip: `127.0.0.1:${started['gossip-port']}` }
 }
 
 /** Starts an agent, and resolves when the node has its record. */
@@ -201,7 +289,10 @@ async function enroll(node: Node, name: string, joinKey: string, keyFolder = joi
     `--connect.join-key=${joinKey}`,
     `--state-dir=${keyFolder}`,
   )
-  await eventually(async () => node.api('GET', `agents/${name}`))
+  await eventually(async () => {
+    const { agents } = await node.api('GET', 'agents')
+    assert(agents.some((one) => one.name === name))
+  })
   return agent
 }
 

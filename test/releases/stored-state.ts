@@ -1,4 +1,4 @@
-import { cpSync, readdirSync, readFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -11,7 +11,9 @@ const FOLDER = fileURLToPath(new URL('../state-formats', import.meta.url))
 /** The secrets with which store.ts lets a release write its state. */
 export const MADE_UP = {
   upstreamKey: 'a-key-of-the-upstream-port-for-tests-only',
+  proxyKey: 'a-key-of-the-proxy-port-for-tests-only',
   tenantKey: 'a-key-of-the-tenant-acme-for-tests-only-01',
+  clusterSecret: 'a-secret-of-the-cluster-for-tests-only',
   passphrase: 'a passphrase for tests only',
   sealKey: '0123456789abcdef'.repeat(4),
 }
@@ -59,6 +61,10 @@ export class StoredState {
     return join(storedBy(this.version), name)
   }
 
+  has(name: string): boolean {
+    return existsSync(this.path(name))
+  }
+
   read(name: string): string {
     return readFileSync(this.path(name), 'utf8')
   }
@@ -87,7 +93,7 @@ export async function expectRecords(
   const known = node.server.parts.records.readings().kinds.map(({ kind }) => kind)
   expect(known).toEqual(expect.arrayContaining([...new Set(records.map(({ kind }) => kind))]))
   for (const [path, response] of Object.entries(responses)) {
-    expect(sorted(await apiPage(node, path))).toMatchObject(sorted(response))
+    expect(sorted(await apiPage(node, path))).toMatchObject(sorted(withoutProse(response)))
   }
 }
 
@@ -97,6 +103,16 @@ export async function expectUsage(node: RunningServer, { usage }: Expected): Pro
 
 async function apiPage(node: RunningServer, path: string): Promise<object> {
   return JSON.parse((await adminPage(node, `/api/v1/${path}`)).text)
+}
+
+/** Drops the properties of list items that are sentences for people, which a release may reword. */
+function withoutProse(response: object): object {
+  const strip = ({ admits: _admits, cause: _cause, ...item }) => item
+  const entries = Object.entries(response).map(([name, value]) => [
+    name,
+    Array.isArray(value) && typeof value[0] === 'object' ? value.map(strip) : value,
+  ])
+  return Object.fromEntries(entries)
 }
 
 /** Some lists are in the order in which the node got the records. An item begins with its id. */

@@ -198,3 +198,46 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
     await expectRecords(node, { ...expected, records: stored.recordsInForce })
   })
 })
+
+const storedWith = (file: string) => StoredState.all().filter((stored) => stored.has(file))
+
+test.each(storedWith('node/members.json'))(
+  'a node with a new id takes over the vote that $version stored',
+  async (stored) => {
+    stored.setClock()
+    const folder = stored.copyOf('node')
+    const node = await startMember('renamed', [SECRET, `--state-dir=${folder}`])
+    const api = new ApiClient(node)
+    expect(await api.get('listMembers')).toMatchObject({ has_majority: true })
+    await api.get('approveAgent', { params: { name: 'till-1' }, query: { tenant: 'acme' } })
+    const before = JSON.parse(stored.read('node/members.json'))
+    const after = JSON.parse(readFileSync(join(folder, 'members.json'), 'utf8'))
+    expect(after.ids).toEqual([...before.ids, 'renamed'])
+    expect(after.accepted.stamp.term).toBeGreaterThan(before.accepted.stamp.term)
+  },
+)
+
+test.each(storedWith('agent/agent.receipt'))(
+  'an agent presents the name and receipt that $version stored to a cluster that has lost them',
+  async (stored) => {
+    const key = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
+    const node = await startServer([key, `--state-dir=${newFolder()}`])
+    const api = new ApiClient(node)
+    await api.get('createJoinKey', { body: { names: 'other' } })
+    const service = await HttpService.start(() => {})
+    onTestFinished(async () => service.close())
+    const flags = [`--state-dir=${stored.copyOf('agent')}`]
+    const agent = startAgent(node.addresses.upstream, service, { endpointId: 'pump-1', flags })
+    await node.log.logged('agent waits for approval')
+    const name = stored.read('agent/agent.name').trim()
+    const { tenant_id: tenantId, ...terms } = JSON.parse(stored.read('agent/agent.receipt'))
+    const { agents } = await api.get('listAgents')
+    expect(agents).toMatchObject([
+      { name, tenant_id: tenantId, enrollment: { ...terms, cause: 'forgotten' } },
+    ])
+    const query = { key_fingerprint: agents[0].enrollment.key_fingerprint }
+    await api.get('approveAgent', { params: { name }, query })
+    await agent
+    await node.log.logged('upstream connected')
+  },
+)
