@@ -1,0 +1,26 @@
+# Checks the packages in the bundle against npm's advisories. SECURITY.md explains the audit.
+name: audit
+
+on:
+  pull_request:
+  schedule:
+    - cron: '23 5 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: '20.19'
+          cache: npm
+      - run: npm ci --ignore-scripts
+      - run: npm run audit:bundle

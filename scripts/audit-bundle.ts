@@ -1,0 +1,40 @@
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { bundledPackages, packageFolders } from './release/sbom.ts'
+
+/**
+ * Runs `npm audit` on the packages in the bundle, and exits with its status. Arguments are passed
+ * on to npm.
+ *
+ * The repository's lock file cannot tell bundled packages from test tools, since both are
+ * development dependencies. So this writes a lock file with just the packages of the SBOM.
+ */
+const OUT = 'build/audit'
+
+const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
+const directories = packageFolders(inputs)
+const bundled = bundledPackages(inputs)
+if (bundled.length === 0) throw new Error('build/piko.inputs.json lists no packages')
+
+// Keyed by install path, so that two versions of one package are both audited.
+const packages = Object.fromEntries(
+  bundled.map(({ name, version }, index) => [directories[index] as string, { name, version }]),
+)
+const dependencies = Object.fromEntries(
+  bundled
+    .filter(({ name }, index) => directories[index] === `node_modules/${name}`)
+    .map(({ name, version }) => [name, version]),
+)
+const manifest = { name: 'piko-bundle', dependencies }
+const lock = { name: manifest.name, lockfileVersion: 3, packages: { '': manifest, ...packages } }
+
+mkdirSync(OUT, { recursive: true })
+writeFileSync(`${OUT}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
+writeFileSync(`${OUT}/package-lock.json`, `${JSON.stringify(lock, null, 2)}\n`)
+
+const names = bundled.map(({ name, version }) => `  ${name}@${version}\n`)
+process.stderr.write(`Auditing ${bundled.length} bundled packages:\n${names.join('')}`)
+const args = ['audit', '--package-lock-only', `--prefix=${OUT}`, ...process.argv.slice(2)]
+const { status, error } = spawnSync('npm', args, { stdio: 'inherit' })
+if (error !== undefined) throw error
+process.exitCode = status ?? 1
