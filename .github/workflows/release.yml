@@ -1,4 +1,4 @@
-# Builds a release from a tag, with provenance and keyless signatures.
+# Tests a tag and builds a release from it, with provenance and keyless signatures.
 name: release
 
 on:
@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   release:
+    needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

@@ -1,10 +1,11 @@
-# Runs `make check` and `make test` in a fresh clone, on the oldest supported Node.
+# Runs all of .ci/run in a fresh clone, on the oldest supported Node. The release workflow calls it.
 name: test
 
 on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -12,15 +13,24 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 90
+    # .ci/run installs Debian packages, and Ubuntu has no chromium-headless-shell. Tests that create
+    # network and mount namespaces need root and --privileged, or they would be skipped. --init
+    # reaps the orphans of processes that tests kill.
+    container:
+      image: node:20.19-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           # Tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+      # Pebble needs Go 1.25, and Debian 12 has 1.19.
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          node-version: '20.19'
-          cache: npm
-      - run: make check test
+          go-version: '1.26'
+          cache: false
+      - name: Let git read the checkout, which the runner's user owns
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
