@@ -43,7 +43,7 @@ test-shipped: bin/piko
 	PIKO_TEST_WORKERS=2 "$$1" $(VITEST_ARGS) $(MAIN_JOB)
 
 test-all: export PIKO_ALL_RELEASES := 1
-test-all: check test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
+test-all: check test test-rest ## Every test; test/README.md lists the programs that they need
 	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
 		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
 			--project programs test/packaging/bundle || exit 1; \

@@ -2,7 +2,7 @@
 # Runs test/kubernetes on a single-node Kubernetes cluster with real pods. The cluster runs in its
 # own namespaces and cgroups with no external network, and is torn down when this script exits.
 # Pass a command to run it instead of the tests: `scripts/test-kubernetes.sh bash` opens a shell.
-# The exit code is 3 when this machine cannot run it; CONTRIBUTING.md lists what it needs.
+# The exit code is 3 when this machine cannot run it; test/kubernetes/README.md lists what it needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

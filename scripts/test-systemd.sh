@@ -7,7 +7,7 @@ set -euo pipefail
 missing=$(for program in systemd-nspawn mmdebstrap ip unshare nsenter strip pebble; do
   PATH=$PATH:$HOME/go/bin command -v "$program" >/dev/null || printf ' %s' "$program"
 done)
-[ -z "$missing" ] || { echo "these programs are missing:$missing; see CONTRIBUTING.md" >&2; exit 1; }
+[ -z "$missing" ] || { echo "these programs are missing:$missing; see test/systemd/README.md" >&2; exit 1; }
 
 export PIKO_SYSTEMD_ROOT=${PIKO_SYSTEMD_ROOT:-$PWD/node_modules/.cache/systemd-root}
 if [ ! -d "$PIKO_SYSTEMD_ROOT" ]; then

@@ -59,7 +59,7 @@ test('identifiers mentioned in ARCHITECTURE, CONTRIBUTING and the src READMEs ex
   const words = new Set(code.match(/\w+/g))
   const identifier = /^(?:[A-Z]\w*[a-z]\w*|[A-Z]+_[A-Z_]+|[a-z]+[A-Z]\w*)(?:\.\w+)?(?:\(.*\))?$/
   const unknown = [...pages]
-    .filter(([path]) => /^(ARCHITECTURE|CONTRIBUTING|src\/[\w/-]+\/README)\.md$/.test(path))
+    .filter(([path]) => /^(ARCHITECTURE|CONTRIBUTING|(src\/[\w/-]+|test)\/README)\.md$/.test(path))
     .flatMap(([path, page]) =>
       codeSpans(page)
         .filter((span) => identifier.test(span))
@@ -79,7 +79,7 @@ function rowsAndFolders(text: string, folder: RegExp): [string[], string[]] {
 
 test.each([
   ['ARCHITECTURE', part(architecture, 'Map'), /^(src\/((net|server)\/)?|(?!src\/))\w[\w-]*(?=\/)/],
-  ['the tests', pages.get('test/README.md') ?? '', /^test\/[\w-]+(?=\/)/],
+  ['the tests', pages.get('test/README.md')?.split('\n## ')[0] ?? '', /^test\/[\w-]+(?=\/)/],
 ])('the directory table for %s has exactly one row per directory', (_, text, folder) => {
   const [rows, folders] = rowsAndFolders(text, folder)
   expect(rows).toEqual(folders)

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-/** What a reader does with a page of the manual. CONTRIBUTING.md has the conventions. */
+/** What a reader does with a page of the manual. README.md has the conventions. */
 export type Step =
   | { readonly kind: 'save'; readonly name: string; readonly text: string }
   | { readonly kind: 'run'; readonly command: string; readonly shown?: string }

@@ -12,7 +12,7 @@ import { repetitions } from '../../support/repetitions.ts'
 
 /**
  * Nothing behind a refused request, or behind a response that closes its connection, is carried
- * out. Each cell of the table is tried `PIKO_REPETITIONS` times (CONTRIBUTING.md).
+ * out. Each cell of the table is tried `PIKO_REPETITIONS` times.
  */
 const REPETITIONS = repetitions(2)
 const AT_ONCE = 8

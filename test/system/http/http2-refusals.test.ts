@@ -13,7 +13,7 @@ import { repetitions } from '../../support/repetitions.ts'
 
 /**
  * No service reads more requests than HTTP/2 clients have sent, whatever a request contains. Each
- * line of the table is tried `PIKO_REPETITIONS` times in each position (CONTRIBUTING.md).
+ * line of the table is tried `PIKO_REPETITIONS` times in each position.
  */
 const REPETITIONS = repetitions(1)
 const AT_ONCE = 8
