@@ -20,32 +20,32 @@ import { TurnShare } from '../loop/turn-share.ts'
 
 export interface SocketPoolOptions {
   readonly address: HostPort
-  /** Opens the TCP connections. By default any address is dialled. */
+  /** Opens the TCP connections. The default dialer allows any address. */
   readonly dialer?: ServiceDialer
-  /** By default DIAL_TIMEOUT_MS. */
+  /** Defaults to DIAL_TIMEOUT_MS. */
   readonly dialTimeoutMs?: number
-  /** For a TLS service. Called for every dial. */
+  /** Returns the TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
-  /** Idle sockets kept at once. */
+  /** The maximum number of idle sockets. */
   readonly idleMax: number
-  /** How long a socket is kept idle. */
+  /** Idle sockets are closed after this time. */
   readonly idleTimeoutMs: number
   /** The maximum age of a socket. 0 is no limit. */
   readonly ageMaxMs: number
-  /** Which requests may use a socket that served others before. */
+  /** Which requests may reuse a keep-alive connection. */
   readonly reuse: 'all' | 'idempotent' | 'none'
-  /** Interval of TCP keep-alive probes; 0 is none. */
+  /** The interval of TCP keep-alive probes. 0 disables them. */
   readonly keepAliveMs: number
   readonly turn: TurnFlush
-  /** While the service offers HTTP/1.1, each handshake checks that it still does. */
+  /** While the service is known to offer HTTP/1.1, each handshake verifies that with ALPN. */
   readonly offer?: Pick<Http1Offer, 'isOffered' | 'doubt'> | undefined
-  /** For a TLS service: new connections wait here. */
+  /** Limits concurrent handshakes with a TLS service. */
   readonly handshakes?: HandshakeQueue | undefined
 }
 
 /**
- * Keep-alive connections to one service. The last used one is taken first, because the service is
- * least likely to have closed it. The oldest ones expire.
+ * A pool of keep-alive connections to one service. Idle connections are reused in LIFO order,
+ * because the service is least likely to have closed the most recently used one.
  *
  *     idle    [ a  b  c ]◀──release──   any request takes c
  *     bound   { 1f… → d }◀──release──   only requests of the client connection 1f… take d
@@ -57,7 +57,10 @@ export class SocketPool {
   private readonly dialer: ServiceDialer
   private readonly share = new TurnShare(LONG_RESPONSES_TURN_MS)
   private readonly idle: PooledSocket[] = []
-  /** Idle sockets that serve one client connection only, by its id, the oldest first. */
+  /**
+   * Idle sockets that are pinned to one client connection (NTLM or Negotiate authentication), keyed
+   * by the connection's id, oldest first.
+   */
   private readonly bound = new Map<string, PooledSocket>()
   /**
    * Sockets whose dial waits for a handshake slot. Each may take over a connection that its client
@@ -69,8 +72,8 @@ export class SocketPool {
    */
   private readonly readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
   /**
-   * The shortest idle time after which the service closed a socket, and the time until which it is
-   * remembered.
+   * The shortest idle time after which the service has closed a socket, and when that observation
+   * expires.
    */
   private earlyCloseMs = Number.POSITIVE_INFINITY
   private earlyCloseUntilMs = 0
@@ -82,7 +85,7 @@ export class SocketPool {
     this.dialer = options.dialer ?? new SocketDialer()
   }
 
-  /** An idle socket that was used less than `idleMaxMs` ago; undefined if there is none. */
+  /** Takes a socket that has been idle for less than `idleMaxMs`, if there is one. */
   take(user: PooledSocketHandler, idleMaxMs: number): PooledSocket | undefined {
     const oldestMs = performance.now() - idleMaxMs
     for (let pooled = this.idle.pop(); pooled !== undefined; pooled = this.idle.pop()) {
@@ -102,12 +105,14 @@ export class SocketPool {
     return undefined
   }
 
-  /** Whether an idle socket serves this client connection only. */
+  /** Whether an idle socket is pinned to this client connection. */
   hasBound(connectionId: string): boolean {
     return this.bound.has(connectionId)
   }
 
-  /** The idle socket that serves this client connection only, however long it was idle. */
+  /**
+   * Takes the idle socket that is pinned to this client connection, regardless of its idle time.
+   */
   takeBound(user: PooledSocketHandler, connectionId: string): PooledSocket | undefined {
     const pooled = this.bound.get(connectionId)
     if (pooled === undefined) return undefined
@@ -118,20 +123,21 @@ export class SocketPool {
     return pooled
   }
 
-  /** The client connection has closed: closes its socket. */
+  /** Closes the socket that is pinned to a client connection, once that connection has closed. */
   unbind(connectionId: string): void {
     this.bound.get(connectionId)?.destroy()
     this.bound.delete(connectionId)
   }
 
   /**
-   * An idle socket or a new one. For a request that must not be sent twice, a new socket is
-   * preferred if the service may close an idle one before the request arrives.
+   * Returns an idle socket or dials a new one. A request that is not safe to retry gets a new
+   * socket if the service might close the idle one before the request arrives.
    */
   obtain(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
-    // A client in the middle of a burst would take every connection that the others release.
+    // A client that already has dials queued gets no idle socket. Otherwise its burst would take
+    // every connection that other clients release.
     const isInLine = this.waiting.size > 0 && this.waiting.peek(user.client ?? '') !== undefined
     const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.freshMs()
     const pooled = isInLine ? undefined : this.take(user, idleMaxMs)
@@ -156,7 +162,7 @@ export class SocketPool {
     return pooled
   }
 
-  /** Gives the connection of `released` to the client's first waiting socket, if it is idle. */
+  /** If `released` is still idle, hands its connection to the client's first queued socket. */
   private handToWaiting(client: string, released: PooledSocket): void {
     const pooled = this.waiting.peek(client)
     const at = this.idle.lastIndexOf(released)
@@ -181,13 +187,16 @@ export class SocketPool {
     }
   }
 
-  /** The maximum idle time of a socket for a request that must not be sent twice. */
+  /** Returns how long a socket may have been idle to carry a request that is not safe to retry. */
   private freshMs(): number {
     const isKnown = performance.now() < this.earlyCloseUntilMs
     return isKnown ? Math.min(FRESH_MS, this.earlyCloseMs * EARLY_CLOSE_SHARE) : FRESH_MS
   }
 
-  /** Records the idle time after which the service closed a socket. It may close others sooner. */
+  /**
+   * Records the idle time after which the service closed a socket, to estimate its keep-alive
+   * timeout.
+   */
   private closedIdle({ idleSinceMs }: PooledSocket): void {
     const nowMs = performance.now()
     const idleMs = nowMs - idleSinceMs
@@ -196,14 +205,14 @@ export class SocketPool {
     this.earlyCloseUntilMs = nowMs + EARLY_CLOSE_MEMORY_MS
   }
 
-  /** A new connection that can be detached for another protocol. */
+  /** Dials a connection that can leave the pool after a protocol upgrade. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
     const pooled = new PooledSocket(user, this.options.turn, this.share)
     this.connect(pooled, undefined)
     return pooled
   }
 
-  /** Keeps a connection to the service that was made elsewhere, for the next request. */
+  /** Adds an already established connection to the pool. */
   adopt(socket: Socket): void {
     const pooled: PooledSocket = new PooledSocket(undefined, this.options.turn, this.share)
     pooled.closedIdle = () => this.closedIdle(pooled)
@@ -212,7 +221,10 @@ export class SocketPool {
     this.release(pooled)
   }
 
-  /** With jitter, so that sockets that were opened together do not expire together. */
+  /**
+   * Sets the socket's maximum age, with jitter so that sockets opened together do not expire
+   * together.
+   */
   private limitAge(pooled: PooledSocket): void {
     const { ageMaxMs } = this.options
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
@@ -234,8 +246,8 @@ export class SocketPool {
   }
 
   /**
-   * The wait does not count towards DIAL_TIMEOUT_MS. Otherwise the burst of one client would make
-   * the service count as unreachable for all.
+   * Dials once a handshake slot is free. The wait does not count towards the dial timeout, because
+   * one client's burst would then make the service appear unreachable to all clients.
    */
   private openInTurn(pooled: PooledSocket, options: SocketOptions, done: Dialled): () => void {
     const { handshakes } = this.options
@@ -300,9 +312,9 @@ export class SocketPool {
     })
   }
 
-  /** Returns a socket after a complete exchange. */
+  /** Returns a socket to the pool after a complete exchange. */
   release(pooled: PooledSocket): void {
-    // A login is valid for its connection only, so the age is not limited.
+    // NTLM and Negotiate authenticate the connection, so a pinned socket has no maximum age.
     const isLimited = pooled.boundTo === undefined
     const isOld = isLimited && pooled.retireAtMs <= performance.now()
     const isFull = isLimited && this.idle.length >= this.options.idleMax
@@ -312,7 +324,8 @@ export class SocketPool {
     }
     if (this.waiting.size > 0) {
       const client = pooled.user?.client ?? ''
-      // Not at once: the user closes the socket if it finds bytes after the response.
+      // Deferred, because the exchange closes the socket if it finds extra bytes after the
+      // response.
       setImmediate(() => this.handToWaiting(client, pooled))
     }
     pooled.user = undefined
@@ -323,7 +336,7 @@ export class SocketPool {
     this.sweeper ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
   }
 
-  /** Closes idle sockets. The others close when they are released. */
+  /** Closes the idle sockets. Sockets in use are closed when they are released. */
   close(): void {
     this.closed = true
     for (const pooled of [...this.idle.splice(0), ...this.bound.values()]) pooled.destroy()
@@ -332,8 +345,8 @@ export class SocketPool {
   }
 
   /**
-   * Keeps one socket for each client connection, so that all its requests find the login. These
-   * sockets have their own maximum, so that logins do not displace others.
+   * Pins a socket to a client connection, so that all its requests use the authenticated
+   * connection. Pinned sockets have a separate limit, so they do not displace other idle sockets.
    */
   private keepBound(connectionId: string, pooled: PooledSocket): void {
     this.unbind(connectionId)
@@ -342,7 +355,7 @@ export class SocketPool {
     for (const oldest of this.bound.keys()) return this.unbind(oldest)
   }
 
-  /** Closes sockets that were idle for too long, which are at the start. */
+  /** Closes sockets that have exceeded the idle timeout. The oldest sockets come first. */
   private sweep(): void {
     const oldestMs = performance.now() - this.options.idleTimeoutMs
     const keep = this.idle.findIndex(({ idleSinceMs }) => idleSinceMs >= oldestMs)
@@ -364,18 +377,22 @@ export class SocketPool {
 
 const SWEEP_INTERVAL_MS = 1_000
 
-/** Node decrypts records outside of the timed reads, which takes some times as long again. */
+/**
+ * The time per event-loop iteration for reading long responses. The real cost is several times
+ * higher, because Node decrypts TLS records outside the timed reads.
+ */
 const LONG_RESPONSES_TURN_MS = 0.1
 
 /**
- * A request that must not be sent twice uses only connections that were in use within this time.
+ * A request that is not safe to retry only reuses connections that have been idle for less than
+ * this.
  */
 const FRESH_MS = 1_000
-/** The share of the shortest idle time before a close that counts as safe. */
+/** The fraction of the service's observed keep-alive timeout that is considered safe. */
 const EARLY_CLOSE_SHARE = 0.1
 const EARLY_CLOSE_MEMORY_MS = 60_000
 
-/** The share of the maximum age by which sockets may expire sooner. */
+/** The maximum age is shortened by a random fraction of up to this much. */
 const AGE_JITTER = 0.2
 
 const READ_BYTES = 64 * 1024

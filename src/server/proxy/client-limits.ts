@@ -8,23 +8,31 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { Decision } from '../access/access-control.ts'
 
-/** As many as the default number of connections per address can carry over HTTP/1.1. */
+/**
+ * The lower bound of the limit on concurrent requests per client: as many as the default number of
+ * connections per address can carry over HTTP/1.1.
+ */
 export const REQUESTS_MIN = 4_096
 
-/** The work of a head is counted in bytes. So much of it is ordinary, and never waits. */
+/**
+ * The processing cost of a request head is measured in bytes. A head up to this cost is never
+ * throttled.
+ */
 const ORDINARY_HEAD_BYTES = 8 * 1024
 
-/** A field or a member of a list becomes a string, which costs as much as so many bytes. */
+/** The added cost of each header or list element, which a parser allocates as a string. */
 const MEMBER_BYTES = 32
 
-/** Heads below this size are not searched for members. */
+/** Heads below this size are not scanned for list elements. */
 const SEARCHED_BYTES_MIN = 2 * 1024
 
-/** The work beyond ordinary heads that a client gets done: 2 MiB a second, and 1 MiB at once. */
+/**
+ * The rate limit per client for the cost above ORDINARY_HEAD_BYTES: 2 MiB/s, with a burst of 1 MiB.
+ */
 const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
 const BURST_MS = 500
 
-/** A request that would have to wait for longer is refused after this time. */
+/** A request that would have to wait longer than this is rejected after this time. */
 export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
@@ -36,7 +44,7 @@ const TOO_FULL = { ...requestError(503, 'too many buffered bytes'), fields: RETR
 export interface ClientLimitsOptions {
   readonly budget: Pick<BufferBudget, 'isCrowding'>
   readonly exceeded: Pick<ExceededLimits, 'note'>
-  /** It takes microseconds, so it is asked only about a client that has reached a limit. */
+  /** Takes microseconds, so it is called only for a client that has reached a limit. */
   readonly isExempt: (address: string) => boolean
   /** `proxy.limits.max_connections_per_address`; 0 is no limit. */
   readonly connectionsMax: () => number
@@ -45,18 +53,18 @@ export interface ClientLimitsOptions {
 type Deciding = Decision | Promise<Decision>
 
 /**
- * Limits what one client takes of things that all clients share, over all its connections: the
- * streams of tunnels, the work that its heads cause on every hop, and the node's buffers.
+ * Limits each client's use of shared resources, across all its connections: tunnel streams, the CPU
+ * time that its request heads cost on every hop, and the node's buffers.
  *
  *     request ─▶ too many in flight? ─▶ costly head? ─▶ too many unread bytes? ─▶ decide
  *                429                    waits, or 429   waits, or 503
  *
- * The client is the one that trusted proxies name. Only its request waits, never the connection,
- * which a proxy shares with other clients.
+ * A client is identified by its IP as reported by trusted proxies. Only the request is delayed,
+ * never the connection, which a proxy may share among clients.
  */
 export class ClientLimits {
   private readonly options: ClientLimitsOptions
-  /** By client: the requests that wait here or are in flight. */
+  /** The number of delayed or in-flight requests per client. */
   private readonly counts = new Map<string, number>()
   /** Each client's token bucket for costly heads, least recently used first. */
   private readonly buckets = new Map<string, number>()
@@ -65,7 +73,10 @@ export class ClientLimits {
     this.options = options
   }
 
-  /** Calls `decide` when the request may go on. It counts until the decision is released. */
+  /**
+   * Calls `decide` once the request is within the limits. The request is counted until the decision
+   * is released.
+   */
   admit(address: string, request: EdgeRequest, decide: () => Deciding): Deciding {
     const { isExempt, connectionsMax, budget, exceeded } = this.options
     const client = clientNetwork(address)
@@ -88,7 +99,10 @@ export class ClientLimits {
     return this.counted(client, deciding)
   }
 
-  /** Returns how long the head has to wait. One that will be refused is not charged. */
+  /**
+   * Charges the client's bucket and returns how long the request must wait. A request that will be
+   * rejected is not charged.
+   */
   private charge(client: string, costlyBytes: number): number {
     const { buckets } = this
     const nowMs = performance.now()
@@ -106,7 +120,7 @@ export class ClientLimits {
 
   private async waited(address: string, waitMs: number): Promise<LocalReply | undefined> {
     const { budget, exceeded } = this.options
-    // A refusal waits too. Else the client would send its next costly head at once.
+    // Delay a rejection too. Otherwise the client would send its next costly head immediately.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
     if (waitMs > HEAD_WAIT_MS_MAX) return TOO_COSTLY
     if (budget.isCrowding(address)) exceeded.note('limits.max_buffered_bytes', address)
@@ -138,7 +152,10 @@ export class ClientLimits {
   }
 }
 
-/** The decoded bytes of a head, and more for each part of it that some hop may split off. */
+/**
+ * Estimates the processing cost of a head: its decoded size, plus a charge for each element that a
+ * parser on some hop may split off.
+ */
 function headWork({ method, target, fields }: EdgeRequest): number {
   const bytes = requestHeadBytes(method, target, fields)
   if (bytes < SEARCHED_BYTES_MIN) return bytes

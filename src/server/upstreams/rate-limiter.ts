@@ -11,7 +11,7 @@ const BURST_MS = 1_000
  *
  *     debt   0 ─────────────── 1 s ───────────────── 2 s ──────────────────▶
  *              streams proceed     streams are queued    new requests are
- *                                  (`isOverdrawn`)       rejected (`isBehind`)
+ *                                  (`isOverdrawn`)       rejected (`isSaturated`)
  */
 export class ByteRate {
   private readonly bytesPerSecond: number

@@ -3,7 +3,7 @@ import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 import { type AccessRule, rateOf } from './settings.ts'
 
 export interface RuleRatesOptions {
-  /** Each process that serves clients admits an equal part of a rate. */
+  /** The number of processes that serve clients. Each gets an equal fraction of the rate. */
   readonly processCount: number
   readonly isServed: (routeKey: RouteKey) => boolean
 }
@@ -13,15 +13,16 @@ export const COUNTS_MAX = 50_000
 const SWEEP_MS = 1_000
 
 /**
- * The `rate` of each rule at each endpoint, as a token bucket that holds the requests of one
- * second, minute or hour. A bucket is one number: the time at which it is full again.
+ * Enforces the `rate` of access rules, with one token bucket per rule and endpoint. The burst size
+ * is the number of requests allowed per second, minute or hour.
  *
- * Clients can name any endpoint, so those without upstreams share one bucket of their rule. So do
- * further endpoints when the table is full: no bucket is forgotten before it is full.
+ * Clients can request any endpoint name, so endpoints without upstreams share one bucket per rule.
+ * New endpoints also use the shared bucket when the table is full, because a bucket is never
+ * evicted before it has refilled.
  */
 export class RuleRates {
   private readonly options: RuleRatesOptions
-  /** By the text of the rule, so that a reload refills nothing. */
+  /** Keyed by the rule's content, so that a config reload does not refill the buckets. */
   private readonly buckets = new Map<string, number>()
   private sweptMs = Number.NEGATIVE_INFINITY
 
@@ -33,7 +34,7 @@ export class RuleRates {
     return this.buckets.size
   }
 
-  /** Counts a request and returns 0, or returns how long it would have to wait. */
+  /** Takes a token and returns 0, or returns the time until a token is available. */
   take(rule: AccessRule, routeKey: RouteKey, nowMs: number): number {
     const rate = rateOf(rule)
     if (rate === undefined) return 0
@@ -42,7 +43,7 @@ export class RuleRates {
     const key = this.keyOf(rule, routeKey, nowMs)
     const bucket = this.buckets.get(key)
     const waitMs = bucketDebtMs(bucket, nowMs) - (Math.ceil(requests) - 1) * costMs
-    // Sums of fractions are not exact.
+    // Tolerate floating-point rounding errors.
     if (waitMs > costMs / 1_000) return waitMs
     this.buckets.set(key, chargeBucket(bucket, costMs, nowMs))
     return 0

@@ -1,11 +1,14 @@
 import { clientNetwork } from '../../../std/client-network.ts'
 import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 
-/** Downloads at once, of a node and of one client. */
+/** The maximum number of concurrent downloads, per node and per client. */
 export const DOWNLOADS_MAX = 32
 export const CLIENT_DOWNLOADS_MAX = 4
 
-/** A client may fall behind the lowest rate by `BEHIND_MS` at most. */
+/**
+ * The minimum download rate. A client that lags behind it by more than `LAG_MS_MAX` is
+ * disconnected.
+ */
 export const BYTES_PER_SECOND_MIN = 8_192
 export const BEHIND_MS = 60_000
 
@@ -13,21 +16,23 @@ export const BEHIND_MS = 60_000
 const BURST_MS = 20
 
 export interface DownloadLimitsOptions {
-  /** Each process has its share of the node's limits. */
+  /** The node's limits are divided equally among its processes. */
   readonly processCount: number
   readonly bytesPerSecond: () => number
 }
 
-/** One download, as its limits see it. */
 export interface Download {
   readonly address: string
-  /** Ends when the last byte was sent, or the client is gone. */
+  /** Aborted when the last byte has been sent or the client has disconnected. */
   readonly signal: AbortSignal
-  /** Ends the download of a client that reads too slowly. */
+  /** Aborts the download of a client that reads too slowly. */
   cut(): void
 }
 
-/** Keeps downloads, which need no token, from taking the bandwidth and memory of the traffic. */
+/**
+ * Limits the concurrency and bandwidth of downloads, which are unauthenticated, so that they cannot
+ * starve proxied traffic.
+ */
 export class DownloadLimits {
   private readonly options: DownloadLimitsOptions
   private readonly running = new Set<Download>()
@@ -38,7 +43,7 @@ export class DownloadLimits {
     this.options = options
   }
 
-  /** Counts the download until its signal ends, or tells whose limit it would exceed. */
+  /** Counts the download until its signal aborts, or returns which limit it would exceed. */
   admit(download: Download): 'client' | 'node' | undefined {
     const { running, options } = this
     const client = clientNetwork(download.address)
@@ -52,8 +57,8 @@ export class DownloadLimits {
   }
 
   /**
-   * The pieces, each when the shared rate allows it. Only the time in which a piece waits for the
-   * client counts against the client. The last timer runs on until the last piece has left.
+   * Yields the chunks at the shared rate limit. Only time spent waiting for the client counts
+   * towards its lag. The last timer keeps running until the last chunk has been sent.
    */
   async *paced(
     read: () => Iterable<Uint8Array> | AsyncIterable<Uint8Array>,

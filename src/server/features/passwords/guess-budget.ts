@@ -1,27 +1,30 @@
 import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 
-/** The time that checks of wrong passwords may take for one client before it has to pause. */
+/**
+ * The burst size: how much hashing time one client's wrong passwords may use before it is
+ * throttled.
+ */
 export const SAVED_MS = 1_000
-/** Beyond that, a client pauses ten times as long as each check took. */
+/** After the burst, a client must pause ten times as long as each password check took. */
 const PAUSE_FACTOR = 10
-/** A slower check counts as this, so that a user may mistype twice whatever the hash costs. */
+/** Caps the cost of one check, so that a user may mistype twice however slow the hash is. */
 const CHARGE_MAX_MS = SAVED_MS / 2
 
 export const CLIENTS_MAX = 10_000
 
 /**
- * Limits the time that each client's wrong passwords take on the thread that all clients share. A
- * client's token bucket is one number: the time at which it is full again.
+ * Limits password guessing with a token bucket per client. The cost of a wrong password is the time
+ * that it took on the shared bcrypt thread.
  */
 export class GuessBudget {
-  /** By client, in the order of their last wrong password. */
+  /** Keyed by client, least recently charged first. */
   private readonly buckets = new Map<string, number>()
 
   isSpent(client: string, nowMs: number): boolean {
     return bucketDebtMs(this.buckets.get(client), nowMs) > SAVED_MS * PAUSE_FACTOR
   }
 
-  /** A password of the client was wrong. */
+  /** Charges the client for a wrong password that took `checkMs` to check. */
   charge(client: string, checkMs: number, nowMs: number): void {
     const bucket = this.buckets.get(client)
     const costMs = Math.min(checkMs, CHARGE_MAX_MS) * PAUSE_FACTOR
